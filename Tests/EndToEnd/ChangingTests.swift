@@ -12,10 +12,7 @@ import Testing
 
 extension EndToEnd {
     /// The tests that the guide to changing an entity shows.
-    ///
-    /// A fault cannot wait for commands here. If all nodes have gone back to version 1 after version 2 was activated,
-    /// they reject every command until the next fault upgrades one of them.
-    @Suite(.crashTestMinimum(faults: 6, commands: 0)) struct ChangedAccountTests {
+    @Suite(.crashTestMinimum(faults: 6, commands: 50)) struct ChangedAccountTests {
         @Test func `what is stored keeps its form, or has a new version`() throws {
             try EntityTester<BankAccount>.checkSchema()
         }
@@ -54,7 +51,7 @@ extension EndToEnd {
                 }
                 return held == paidIn ? [] : ["\(paidIn) cents were paid in, and the accounts hold \(held)"]
             }
-            let summary = try await bank.crashTest(programs: ["BankBefore", builtProgram("Bank")])
+            let summary = try await bank.crashTest(programs: ["BankBefore", builtProgram("Bank")], seed: firstSeed, progress: { print($0) })
             #expect(summary.replies > 0 && summary.faults["upgrade", default: 0] > 0)
         }
     }

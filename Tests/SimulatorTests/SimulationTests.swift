@@ -62,16 +62,16 @@ import Testing
     }
 
     @Test func `readers get the committed log without a gap, and reach its end`() {
-        for seed in 1...25 as ClosedRange<UInt64> {
+        for seed in modelSeeds(fixed: 1...25, new: 100) {
             let report = Simulation(seed: seed, readers: 2).run()
             #expect(report.violation == nil, "seed \(seed), with 2 readers")
-            #expect(report.eventsFollowed > 0, "seed \(seed)")
+            #expect(isNewSeed(seed) || report.eventsFollowed > 0, "seed \(seed)")
         }
     }
 
     @Test func `readers get every event of commands that have several`() {
         var cutCommands = 0
-        for seed in 1...8 as ClosedRange<UInt64> {
+        for seed in modelSeeds(fixed: 1...8, new: 40) {
             let simulation = Simulation(seed: seed, load: .purses, readers: 2)
             #expect(simulation.run().violation == nil, "seed \(seed), with 2 readers")
             cutCommands += simulation.readers.reduce(0) { $0 + $1.cutCommands }
@@ -104,6 +104,11 @@ import Testing
     /// In this run, a leader hands its shard over at the moment at which a forwarded query crashes it.
     @Test func `a request that follows its shard may crash the next leader too`() {
         #expect(Simulation(seed: 943_776_782).run().violation == nil)
+    }
+
+    /// In this run, two learners get one entry per message, and need more than one period to catch up.
+    @Test func `learners that gain on their leaders may take longer`() {
+        #expect(Simulation(seed: 966_976_627, nodes: nil, load: .purses, isAtomic: true).run().violation == nil)
     }
 
     @Test func `a short campaign passes, with over a thousand commits and checked operations`() {

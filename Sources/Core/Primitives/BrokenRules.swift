@@ -139,4 +139,5 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let goOnAfterWriteError = BrokenRules(52)
     package static let skipChecksums = BrokenRules(53)
     package static let acceptOldImage = BrokenRules(54)
+    package static let stallLearners = BrokenRules(60)
 }

@@ -93,6 +93,7 @@ package final class CrashTest: Sendable {
     private let toolFailure = Mutex<String?>(nil)
     private let faultsEnded = Atomic<Int64>(.max)
     private let commandsAnswered = Atomic(0)
+    private let rejectedForVersion = Atomic(0)
     private let findings = Mutex(Findings())
     private let unanswered = Mutex<[String: Int]>([:])
 
@@ -297,13 +298,21 @@ package final class CrashTest: Sendable {
         return nil
     }
 
-    /// Waits until `count` more commands are answered.
+    /// Waits until `count` more commands are answered, unless no node runs the active version of the kind. Only the
+    /// next upgrade ends that state.
     /// - Throws: if the answers stop.
     func waitForAnswers(_ count: Int) async throws {
         var answered: Int { commandsAnswered.load(ordering: .relaxed) }
         let wanted = answered + count
-        while case let before = answered, before < wanted {
-            if await waitUntil(within: settings.timeout, every: .milliseconds(20), { answered > before }) { continue }
+        var isRolledBack = settings.earlierProgram != nil
+        for position in 0..<fleet.count where await fleet.isCurrent(position) { isRolledBack = false }
+        let rejected = rejectedForVersion.load(ordering: .relaxed)
+        var isUnserved: Bool { isRolledBack && rejectedForVersion.load(ordering: .relaxed) > rejected }
+        while case let before = answered, before < wanted, !isUnserved {
+            let hasChanged = await waitUntil(within: settings.timeout, every: .milliseconds(20)) {
+                answered > before || isUnserved
+            }
+            if hasChanged { continue }
             try await fleet.checkAlive()
             throw ChildError("no command was acknowledged for \(settings.timeout), although all nodes are up")
         }
@@ -311,6 +320,7 @@ package final class CrashTest: Sendable {
 
     /// Counts an attempt without an answer, by its error.
     func count(_ failure: RequestFailure) {
+        if failure.failure.code == .versionUnreadable { rejectedForVersion.add(1, ordering: .relaxed) }
         let outcome =
             switch failure.outcome {
             case .notCommitted: "not committed"

@@ -117,6 +117,9 @@ struct Scenario {
         keyWindows = (0..<3).map { _ in (own.milliseconds(500, 2_500), own.pick([1, 1, 2, 3_600])) }
     }
 
+    /// With one entry for each round trip, a learner may receive little more than the callers write.
+    var copiesSingleEntries: Bool { settings.raft.appendEntriesMax == 1 }
+
     func has(_ fault: SimulatedFault) -> Bool { faults.contains { $0.fault == fault } }
 
     var entityIDs: [[UInt8]] { (0..<entities).map { Array("c\($0)".utf8) } }

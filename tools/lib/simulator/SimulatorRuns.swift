@@ -11,7 +11,6 @@ struct SimulatorRuns {
           seeds COUNT [FROM]    runs with counters; `trace SEED` prints one
           purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
           atomic COUNT [FROM]   runs with atomic requests, odd seeds with purses; `trace-atomic SEED` prints one
-          fault NAME COUNT FROM like `seeds`, but skips those without the fault
           rollouts COUNT [FROM] runs purses whose commands change; `trace-rollout SEED` prints one
           large NODES COUNT [FROM]
                                 runs with that many nodes, odd seeds with purses; `trace-large NODES SEED` prints one
@@ -35,9 +34,6 @@ struct SimulatorRuns {
         switch words.popFirst() {
         case "seeds": seeds(number(), from: words.isEmpty ? 1 : number(), load: nil)
         case "purses": seeds(number(), from: words.isEmpty ? 1 : number(), load: .purses)
-        case "fault":
-            let fault = next(SimulatedFault.init)
-            seeds(number(), from: number(), load: nil, with: fault)
         case "atomic":
             campaign(number(), from: words.isEmpty ? 1 : number(), replay: "trace-atomic") { atomic(seed: $0) }
         case "rollouts":
@@ -69,11 +65,10 @@ struct SimulatorRuns {
         }
     }
 
-    private static func seeds(_ count: UInt64, from first: UInt64, load: EntityLoad?, with fault: SimulatedFault? = nil)
-    {
+    private static func seeds(_ count: UInt64, from first: UInt64, load: EntityLoad?) {
         var campaign = Campaign()
         let start = ContinuousClock.now
-        for seed in first..<first + count where fault?.isOn(seed: seed) ?? true {
+        for seed in first..<first + count {
             // The last of them is the one that an assertion of the core has ended.
             FileHandle.standardError.write(Data("\rseed \(seed) ".utf8))
             let report = Simulation(seed: seed, load: load).run()
@@ -84,8 +79,8 @@ struct SimulatorRuns {
         let seconds = max((ContinuousClock.now - start) / .seconds(1), 0.001)
         say("\n\(campaign.runs) runs in \(Int(seconds)) s, \(Int(Double(campaign.runs) / seconds)) a second")
         for line in campaign.lines { say(line) }
-        // Some hazards are only counted with counters.
-        guard load == nil, fault == nil else { exit(campaign.failures.isEmpty ? 0 : 1) }
+        // Some hazards are only counted with counters, and new seeds may miss one by chance.
+        guard load == nil, first == 1 else { exit(campaign.failures.isEmpty ? 0 : 1) }
         if !campaign.blindSpots.isEmpty, campaign.runs >= Campaign.runsForHazards {
             say("never provoked: \(campaign.blindSpots)")
         }

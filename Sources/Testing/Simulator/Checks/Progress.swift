@@ -11,13 +11,29 @@ struct ProgressCheck {
         var node: NodeID
     }
 
+    struct Missing {
+        var reason: String
+        /// Set if it is the lag of a learner.
+        var learner: Replica?
+
+        init(_ reason: String, learner: Replica? = nil) {
+            self.reason = reason
+            self.learner = learner
+        }
+    }
+
+    var faultsEnded = Instant.zero
+    /// What the last check under load has found.
+    var missing: [Missing] = []
     /// Whether a command that began after the last fault has succeeded.
     var hasCommitted = false
     /// The replicas that have applied, at one check, all that was committed at the check before.
     var caughtUp: Set<Replica> = []
     /// Each group's number of committed entries at the last check.
     var committed: [GroupID: Int] = [:]
-    /// How many entries the shards' learners lacked at the last call of `areLearnersGaining`.
+    /// When the current period began: each group's number of committed entries, and the end of each replica's log.
+    var ends: [GroupID: Int] = [:]
+    var held: [Replica: Int] = [:]
     var uncopied = Int.max
 }
 
@@ -29,45 +45,83 @@ extension Simulation {
 
     /// What is still missing; nil once every shard has served and every replica has caught up.
     func missingProgress() -> String? {
-        var missing: [String?] = []
-        let groups = [GroupID.directory] + watch.directory.shards.map(\.group)
-        for group in groups {
-            let owner = hosts.first { host in
-                guard host.isRunning, Int(group.rawValue) < host.seen.count else { return false }
-                let seen = host.seen[Int(group.rawValue)]
-                return seen.role == .leader && seen.term == watch.newestTerm(of: group)
-            }
-            if let owner {
-                missing += [silence(of: group, at: owner), laggard(of: group, at: owner)]
+        var missing = recovery.named == nil ? [] : [ProgressCheck.Missing("the recovery is not done")]
+        for group in allGroups {
+            if let owner = leader(of: group) {
+                if let silence = silence(of: group, at: owner) { missing.append(ProgressCheck.Missing(silence)) }
+                missing += laggards(of: group, at: owner)
             } else {
-                missing.append("group \(group) has no leader")
+                missing.append(ProgressCheck.Missing("group \(group) has no leader"))
             }
             progress.committed[group] = watch.count(group)
         }
-        if recovery.named != nil { return "the recovery is not done" }
-        return missing.compactMap { $0 }.first ?? (progress.hasCommitted ? nil : "no command has succeeded")
+        if !progress.hasCommitted { missing.append(ProgressCheck.Missing("no command has succeeded")) }
+        progress.missing = missing
+        // A learner may be excused, so it comes last.
+        return (missing.first { $0.learner == nil } ?? missing.first)?.reason
     }
 
     /// A low limit on copies may be below the rate of the writes. It does not apply to voters.
     var isThrottled: Bool { scenario.settings.copyBytesPerSecondMax < EngineSettings().copyBytesPerSecondMax }
 
-    /// With one entry for each round trip, a learner may receive little more than the callers write.
-    var copiesSingleEntries: Bool { scenario.settings.raft.appendEntriesMax == 1 }
+    var copiesSingleEntries: Bool { scenario.copiesSingleEntries }
 
-    /// Whether learners still lack entries, but fewer than at the last call.
+    /// Records the lags that `areLearnersGaining` compares with.
+    func beginPeriod(after earlier: Phase) {
+        if earlier == .chaos { progress.faultsEnded = now }
+        progress.held = [:]
+        progress.ends = [:]
+        for group in allGroups {
+            progress.ends[group] = watch.count(group)
+            for host in hosts {
+                guard let node = host.node else { continue }
+                progress.held[ProgressCheck.Replica(group: group, node: node)] = host.lastEntry(of: group)
+            }
+        }
+    }
+
+    /// Whether only learners are behind, and together lack fewer entries than when the period began.
     ///
     /// The time for slow copies grows with the logs, so no fixed bound fits. Copies that make no progress still fail.
     func areLearnersGaining() -> Bool {
-        var uncopied = 0
-        for host in hosts {
-            for shard in watch.directory.shards {
-                guard let raft = host.engine?.raft(of: shard.group), raft.role == .leader else { continue }
-                for peer in raft.progress where peer.isLearner { uncopied += Int(raft.lastIndex - peer.matching) }
-            }
+        guard let learners = isCatchingUp ? onlyLaggingLearners : onlyUnfinishedLearners else { return false }
+        var (before, lag) = (0, 0)
+        for learner in learners {
+            before += max(0, progress.ends[learner.group, default: 0] - progress.held[learner, default: 0])
+            lag += max(0, watch.count(learner.group) - (hostOfNode[learner.node]?.lastEntry(of: learner.group) ?? 0))
         }
-        log("learners lack \(uncopied) entries")
-        defer { progress.uncopied = uncopied }
-        return uncopied > 0 && uncopied < progress.uncopied
+        log("\(learners.count) learners lack \(lag) entries, and lacked \(before) when the period began")
+        return lag < before
+    }
+
+    /// The learners that the period under load waits for; nil if it waits for anything else.
+    private var onlyLaggingLearners: [ProgressCheck.Replica]? {
+        let learners = progress.missing.compactMap(\.learner)
+        return learners.count == progress.missing.count ? learners : nil
+    }
+
+    /// The learners that the period after the load waits for; nil if something is missing that they cannot explain.
+    /// Placement and routes are only judged once the cluster has settled, which takes all copies.
+    private var onlyUnfinishedLearners: [ProgressCheck.Replica]? {
+        guard recovery.named == nil, callers.allSatisfy({ $0.operation == nil && $0.required.isEmpty }),
+            areReadersDone, unfinishedWork == nil
+        else { return nil }
+        var learners: [ProgressCheck.Replica] = []
+        for group in allGroups {
+            guard let configuration = leader(of: group)?.engine?.raft(of: group)?.configuration else { return nil }
+            learners += configuration.learners.map { ProgressCheck.Replica(group: group, node: $0) }
+        }
+        return learners
+    }
+
+    private var allGroups: [GroupID] { [.directory] + watch.directory.shards.map(\.group) }
+
+    private func leader(of group: GroupID) -> SimulatedHost? {
+        hosts.first { host in
+            guard host.isRunning, Int(group.rawValue) < host.seen.count else { return false }
+            let seen = host.seen[Int(group.rawValue)]
+            return seen.role == .leader && seen.term == watch.newestTerm(of: group)
+        }
     }
 
     /// Asks the owner a linearizable question until it has answered one, as not every shard gets commands.
@@ -80,11 +134,11 @@ extension Simulation {
     }
 
     /// Replicas that the directory only plans count too, so a move must get its copy under load.
-    private func laggard(of group: GroupID, at owner: SimulatedHost) -> String? {
+    private func laggards(of group: GroupID, at owner: SimulatedHost) -> [ProgressCheck.Missing] {
         let configuration = owner.engine?.raft(of: group)?.configuration ?? .none
         let planned = watch.directory.shards.first { $0.group == group }?.replicas ?? []
         let nodes = isThrottled ? configuration.voters : configuration.members + planned
-        var laggard: String?
+        var laggards: [ProgressCheck.Missing] = []
         for node in nodes where !watch.isRemoved(node) {
             let replica = ProgressCheck.Replica(group: group, node: node)
             guard let host = hostOfNode[node], !host.isGone, !progress.caughtUp.contains(replica) else { continue }
@@ -92,9 +146,16 @@ extension Simulation {
             if let committed = progress.committed[group], applied.rawValue >= committed {
                 progress.caughtUp.insert(replica)
             } else {
-                laggard = "node \(node) has applied \(applied) of \(watch.count(group)) entries of group \(group)"
+                let reason = "node \(node) has applied \(applied) of \(watch.count(group)) entries of group \(group)"
+                laggards.append(
+                    ProgressCheck.Missing(reason, learner: configuration.learners.contains(node) ? replica : nil))
             }
         }
-        return laggard
+        return laggards
     }
+}
+
+extension SimulatedHost {
+    /// From the disk, as the process may not be running.
+    fileprivate func lastEntry(of group: GroupID) -> Int { Int(disk.groups[group]?.last.index.rawValue ?? 0) }
 }

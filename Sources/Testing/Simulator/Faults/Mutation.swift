@@ -38,7 +38,10 @@ public struct Mutation: Sendable {
     public func isSuited(by seed: UInt64) -> Bool {
         guard !needsLongCopies || Scenario.hasLongCopies(seed: seed) else { return false }
         guard !needsStuckShards || Scenario.hasStuckShards(seed: seed) else { return false }
-        let planned = Scenario(seed: seed, load: Scenario.Load(load)).faults
+        let scenario = Scenario(seed: seed, load: Scenario.Load(load))
+        // Other runs never extend the period under load, so they would not test the rule for that.
+        guard broken != .stallLearners || scenario.copiesSingleEntries else { return false }
+        let planned = scenario.faults
         return faults.allSatisfy { fault in
             guard let times = planned.first(where: { $0.fault == fault })?.times else { return false }
             return fault.definition.strike == nil || times.count >= faults.count { $0 == fault }
@@ -278,5 +281,6 @@ public struct Mutation: Sendable {
         Mutation("skip-checksums", .skipChecksums, 206, "what is read is verified", faults: [.flippedBit]),
         Mutation(
             "accept-old-image", .acceptOldImage, 138, "an old copy of a journal is refused", faults: [.oldImage]),
+        Mutation("stall-learners", .stallLearners, 8, "entries for a learner are read without delay", faults: [.move]),
     ]
 }

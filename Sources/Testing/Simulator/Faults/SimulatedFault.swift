@@ -57,9 +57,6 @@ public enum SimulatedFault: String, CaseIterable, Hashable, Sendable {
     /// The older program does not have the kind at all.
     case unknownKind = "unknown-kind"
 
-    /// Whether the seed's run with counters has it.
-    package func isOn(seed: UInt64) -> Bool { Scenario(seed: seed, load: .counters).has(self) }
-
     /// How a fault acts. Code elsewhere that checks `Scenario.has` must draw within `Simulation.drawing(for:)`.
     struct Definition {
         /// The share of runs in which it is on.

@@ -67,7 +67,9 @@ public final class Simulation {
     var sentKeys: Set<[UInt8]> = []
     /// By the attempt's token, until its response.
     var loggedRetries: [UInt64: LoggedRetry] = [:]
-    var phase = Phase.chaos
+    var phase = Phase.chaos {
+        didSet { beginPeriod(after: oldValue) }
+    }
     /// The coordinator's last report about the cluster.
     var isSettled = false
     var lastStatus: ClusterStatus?

@@ -220,7 +220,13 @@ extension Simulation {
                 run.turn(host) { $0.loaded(load.group, load.requests, results, isCheckpoint: load.isCheckpoint) }
             }
         }
-        for load in outputs.entryLoads { read { $0.entriesRead(host, load) } }
+        for load in outputs.entryLoads {
+            if let stall = stall(of: load, on: host) {
+                after(stall, in: host) { $0.entriesRead(host, load) }
+            } else {
+                read { $0.entriesRead(host, load) }
+            }
+        }
         for load in outputs.retainedLoads { read { $0.retainedRead(host, load) } }
         for load in outputs.reads { read { $0.journalRead(host, load) } }
         for load in outputs.checkpointLoads {
@@ -235,6 +241,15 @@ extension Simulation {
         for (group, arrival) in outputs.checkpointArrivals {
             read { $0.turn(host) { $0.checkpointDecoded(group, arrival, arrival.decode()) } }
         }
+    }
+
+    /// The mutation's stall ends 45 seconds after the last fault, so only a wrongly extended period would excuse it.
+    private func stall(of load: EngineOutputs.EntryLoad, on host: SimulatedHost) -> Span? {
+        guard broken.contains(.stallLearners), case .catchingUp = phase,
+            host.engine?.raft(of: load.group)?.configuration.learners.contains(load.peer) == true,
+            case let end = progress.faultsEnded + .seconds(45), now < end
+        else { return nil }
+        return end - now
     }
 
     /// Ends a step of a checkpoint's copy. A delay stands for a large shard, whose rows would slow the run down.
