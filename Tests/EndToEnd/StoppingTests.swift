@@ -1,3 +1,4 @@
+import Foundation
 import HoldfastJournal
 import HoldfastPrimitives
 import HoldfastProcesses
@@ -19,6 +20,19 @@ extension EndToEnd {
                     #expect(shard.checkpointIndex == shard.lastIndex || shard.lastIndex.rawValue <= 1, "\(shard)")
                 }
                 #expect(try reader.verify().entities >= 20)
+            }
+        }
+
+        /// The limit that is too low depends on the allocator, so a signal stands in for the failed allocation.
+        @Test(.needs("prlimit"), arguments: ["--data", "--as"])
+        func `a node that crashes under a limit on its address space names that limit`(option: String) async throws {
+            try await Stage.run { stage in
+                var launch = try stage.launch("node")
+                launch.runner = [try #require(installed("prlimit")), "\(option)=\(1 << 40)"]
+                let node = try await stage.start(launch)
+                kill(node.pid, SIGABRT)
+                _ = await node.waitForExit()
+                #expect(node.endOfLog().contains("Remove `ulimit -d` and `ulimit -v`"), "\(node.endOfLog())")
             }
         }
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -26,10 +27,18 @@ static volatile sig_atomic_t is_programs[NSIG];
 static volatile sig_atomic_t owns_process;
 /// Has a value on the threads of nodes' loops. The first use of a `_Thread_local` may allocate, but this does not.
 static pthread_key_t node_thread;
+/// Under such a limit, the runtime and libraries trap wherever an allocation or a new thread happens to fail.
+static int has_address_limit;
+
+static int is_limited(int resource) {
+  struct rlimit limit;
+  return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+}
 
 __attribute__((constructor)) static void note_handlers(void) {
   for (int i = 0; i < TRAPS; i++) sigaction(traps[i], 0, &before_main[i]);
   pthread_key_create(&node_thread, 0);
+  has_address_limit = is_limited(RLIMIT_DATA) || is_limited(RLIMIT_AS);
 }
 
 // MARK: Crash reports
@@ -75,6 +84,10 @@ void holdfast_write_crash_report(const char *reason) {
       add_byte(&line, ' ');
       add_field(&line, page, offset);
     }
+  }
+  if (has_address_limit) {
+    add(&line, "\nholdfast: the address space is limited, which may be the cause. Remove `ulimit -d` and `ulimit -v` (LimitDATA");
+    add(&line, " and LimitAS in systemd), and limit the memory with a cgroup instead");
   }
   line.text[line.count++] = '\n';
   // A reader that has stopped reading must not delay the end of the process.
