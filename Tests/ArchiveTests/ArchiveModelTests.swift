@@ -11,10 +11,7 @@ import Testing
 
 /// The real archiver against a store that loses, expires, alters, delays and refuses objects, with pruning and wrong clocks.
 @Suite(.queued, .endsIfHung) struct ArchiveModelTests {
-    /// `HOLDFAST_LONG` tries more.
-    private static let seeds = Array<UInt64>(1...(ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1" ? 40 : 3))
-
-    @Test(arguments: seeds)
+    @Test(arguments: modelSeeds(fixed: 1...3, new: 37))
     func `each restore and fetch equals the model, or is refused as announced`(seed: UInt64) async throws {
         // The node trims whatever is archived, so histories break too.
         try await ArchivedNode.run(retaining: seed % 4 == 0 ? nil : 20) { test in

@@ -32,7 +32,7 @@ import Testing
 
     @Test func `status shows exactly the moments that have a certain plan`() {
         var counts: [Bool: Int] = [:]
-        for seed in 1...100 as ClosedRange<UInt64> {
+        for seed in modelSeeds(fixed: 1...100, new: 1_000) {
             let coverage = Coverage(contents(seed: seed))
             let moments = coverage.moments
             for moment in stride(from: 91 as UInt64, to: 420, by: 7).map(time) {

@@ -1,4 +1,3 @@
-import Foundation
 import HoldfastDirectory
 import HoldfastPrimitives
 import TestSupport
@@ -6,8 +5,7 @@ import Testing
 
 @Suite("plan, over random clusters", .queued)
 struct PlanPropertyTests {
-    /// For a long run: `HOLDFAST_TEST_SEEDS=5000 tools/test Directory PlanPropertyTests`.
-    static let seeds = 1...(ProcessInfo.processInfo.environment["HOLDFAST_TEST_SEEDS"].flatMap(UInt64.init) ?? 40)
+    static let seeds = modelSeeds(fixed: 1...40, new: 200)
 
     /// A balanced cluster of random size.
     static func settled(_ seed: UInt64, nodes: ClosedRange<Int> = 1...9) throws -> ClusterModel {

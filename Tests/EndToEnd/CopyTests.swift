@@ -10,10 +10,7 @@ import Testing
 extension EndToEnd {
     /// Compares backups, restores, exports and verifications of random histories.
     @Suite struct Copies {
-        /// `HOLDFAST_COPIES=50` in the environment for a long run.
-        private static let count =
-            ProcessInfo.processInfo.environment["HOLDFAST_COPIES"].flatMap { UInt64($0) } ?? (isLongRun ? 3 : 1)
-        private static let seeds = firstSeed..<firstSeed + count
+        private static let seeds = modelSeeds(fixed: [1], new: 2)
         private static let program = (Stage.executable as NSString).deletingLastPathComponent + "/holdfast-examples"
 
         /// What a seed decides: the nodes' settings and their faults.

@@ -55,8 +55,11 @@ import Testing
             let taken = try history.states(of: Shelf.self).mapValues(\.taken)
             return taken.filter { $0.key != "main" || $0.value != bought }.map { "\($0), and \(bought) were bought" }
         }
-        let seeds: UInt64 = isLongRun ? 100 : 4
-        #expect(try await shop.simulate(seeds: 1...seeds).operations > 100)
+        var operations = 0
+        for seed in modelSeeds(fixed: 1...4, new: 96) {
+            operations += try await shop.simulate(seeds: seed...seed).operations
+        }
+        #expect(operations > 100)
 
         let strict = MixedWorkload(buyers(Buyer.Buy()), shelves) {
             try $0.states(of: Shelf.self)["main"]?.taken ?? 0 > 0 ? ["something was sold"] : []

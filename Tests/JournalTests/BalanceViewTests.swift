@@ -15,7 +15,7 @@ import Testing
 /// Compares the views of counters and ledgers with those of release 0.7.0, between many random steps. Aggregates are
 /// compared with SQLite's own evaluation for each entity, which is how that release computed them.
 @Suite(.queued) struct BalanceViewTests {
-    @Test(arguments: 1...(isLongRun ? 20 : 2))
+    @Test(arguments: modelSeeds(fixed: 1...2, new: 18))
     func `views and aggregates equal the old ones through kills, trimming, expiry and erasure`(seed: UInt64) throws {
         // A low limit on the list of changed IDs leaves some shards out of it.
         let run = try BalanceRun(seed: seed, listedMax: seed % 2 == 0 ? 6 : 20_000)
@@ -30,7 +30,7 @@ import Testing
         let cases = [
             "kill", "trim", "erasure", "expired", "unapplied", "staged", "current beside changed", "aggregate",
         ]
-        #expect(Set(cases).subtracting(run.seen) == [], "seed \(seed)")
+        #expect(isNewSeed(seed) || Set(cases).subtracting(run.seen) == [], "seed \(seed)")
     }
 }
 

@@ -14,7 +14,7 @@ import Testing
 
 /// The index by entity, and the view `entity_events`.
 @Suite(.queued) struct EntityIndexTests {
-    @Test(arguments: 1...(isLongRun ? 12 : 3))
+    @Test(arguments: modelSeeds(fixed: 1...3, new: 9))
     func `the view has the rows of events under random operations and kills`(seed: UInt64) throws {
         var generator = RandomGenerator(seed: seed)
         let folder = Folder()
@@ -43,7 +43,7 @@ import Testing
             }
             #expect(try problems(folder) == [], "seed \(seed), step \(step)")
         }
-        #expect(states == ["0", "1"], "seed \(seed)")
+        #expect(isNewSeed(seed) || states == ["0", "1"], "seed \(seed)")
         let columns = ["events", "entity_events"].map { "SELECT name FROM pragma_table_info('\($0)')" }
         #expect(try folder.rows(columns[0]) == folder.rows(columns[1]))
         try file.close()
@@ -178,7 +178,8 @@ import Testing
     }
 
     /// The two spellings of é are equal as Swift's strings, and "e\0" ends early as one of C.
-    @Test(arguments: 1...3) func `histories and erasures find the same as without the index`(seed: UInt64) throws {
+    @Test(arguments: modelSeeds(fixed: 1...3, new: 3))
+    func `histories and erasures find the same as without the index`(seed: UInt64) throws {
         var generator = RandomGenerator(seed: seed)
         let long = String(repeating: "x", count: 20)
         let ids = ["e", "e\0", "\u{E9}", "e\u{301}", "E", long + "a", long + "b", long, "hot", "hot", "hot", "hot"]

@@ -11,9 +11,8 @@ import Testing
 /// Flips single bits in the files of a killed node. Each flip must be detected or have no effect (hazard
 /// silent-corruption).
 @Suite(.queued) struct FlippedBitTests {
-    /// Flips per file; `HOLDFAST_BIT_FLIPS` in the environment for more.
-    static let flips =
-        ProcessInfo.processInfo.environment["HOLDFAST_BIT_FLIPS"].flatMap { Int($0) } ?? (isLongRun ? 300 : 60)
+    /// Flips per file.
+    static let flips = isLongRun ? 1_560 : 60
 
     /// Writes a journal as `kill -9` leaves it, with the newest entries in the WAL.
     private func prepare(_ folder: Folder) throws -> FaultyDisk {

@@ -10,7 +10,7 @@ import Testing
 @Suite(.queued) struct HistoryPageTests {
     @Test(arguments: [16, 128, 4_096])
     func `every page of random histories matches a scan from the beginning`(rowsPerFlush: Int) throws {
-        for seed in UInt64(1)...4 {
+        for seed in modelSeeds(fixed: 1...4, new: 4) {
             var generator = RandomGenerator(seed: seed)
             let folder = Folder()
             var options = JournalOptions()

@@ -9,30 +9,29 @@ import Testing
 
 /// Cuts the power at any call: writes that were not synced are lost, torn or reordered (hazard durable-first).
 @Suite(.queued) struct PowerCutTests {
-    /// The number of power cuts; `HOLDFAST_POWER_CUTS=10000` in the environment for a long run.
-    static let cuts = ProcessInfo.processInfo.environment["HOLDFAST_POWER_CUTS"].flatMap { Int($0) } ?? 150 * runs
-    static let runs = isLongRun ? 8 : 2
+    private static let seeds = modelSeeds(fixed: 1...2, new: 26)
+    private static let cutsPerSeed = 150
 
-    @Test(arguments: 1...runs)
-    func `what was acknowledged survives power cuts, kills and failed syncs, one after the other`(run: Int) throws {
-        var life = Lives(seed: (firstSeed - 1 + UInt64(run)) &* 7_919)
-        while life.cuts < Self.cuts / Self.runs { try life.next() }
-        #expect(life.counts.filter { $0.value == 0 }.isEmpty, "seed \(life.seed): \(life.counts)")
+    @Test(arguments: seeds)
+    func `what was acknowledged survives power cuts, kills and failed syncs, one after the other`(run: UInt64) throws {
+        var life = Lives(seed: run &* 7_919)
+        while life.cuts < Self.cutsPerSeed { try life.next() }
+        #expect(isNewSeed(run) || life.counts.filter { $0.value == 0 }.isEmpty, "seed \(life.seed): \(life.counts)")
     }
 
-    @Test(arguments: 1...runs)
-    func `a power cut within a sliced checkpoint or a copy of the WAL leaves one whole checkpoint`(run: Int) throws {
-        var lives = SlicingLives(seed: (firstSeed - 1 + UInt64(run)) &* 104_729)
-        for _ in 0..<Self.cuts / Self.runs { try lives.next() }
-        #expect(lives.cutsDuring == Set(SlicingLives.Activity.allCases), "seed \(lives.seed)")
+    @Test(arguments: seeds)
+    func `a power cut within a sliced checkpoint or a copy of the WAL leaves one whole checkpoint`(run: UInt64) throws {
+        var lives = SlicingLives(seed: run &* 104_729)
+        for _ in 0..<Self.cutsPerSeed { try lives.next() }
+        #expect(isNewSeed(run) || lives.cutsDuring == Set(SlicingLives.Activity.allCases), "seed \(lives.seed)")
     }
 
-    @Test(arguments: 1...runs)
-    func `after a power cut, the log and the views have all of an atomic request or none`(run: Int) throws {
-        let seed = (firstSeed - 1 + UInt64(run)) &* 15_485_863
+    @Test(arguments: seeds)
+    func `after a power cut, the log and the views have all of an atomic request or none`(run: UInt64) throws {
+        let seed = run &* 15_485_863
         var generator = RandomGenerator(seed: seed)
         var (folder, disk, acknowledged) = (Folder(), FaultyDisk(), LogIndex.zero)
-        for cut in 1...Self.cuts / Self.runs / 5 {
+        for cut in 1...Self.cutsPerSeed / 5 {
             if cut % 20 == 0 { (folder, disk, acknowledged) = (Folder(), FaultyDisk(), .zero) }
             let (file, recovery) = try JournalFile.opened(folder, disk.options)
             if recovery.groups.isEmpty {

@@ -43,7 +43,7 @@ import Testing
         return (page.entities.map { "\($0.id) \($0.revision) \($0.state.map { "\($0)" } ?? "quarantined")" }, page.next)
     }
 
-    @Test(arguments: firstSeed..<firstSeed + (isLongRun ? 100 : 3))
+    @Test(arguments: modelSeeds(fixed: 1...3, new: 100))
     func `conditions and groups give what plain SQLite gives`(seed: UInt64) throws {
         var random = RandomGenerator(seed: seed)
         func pick(_ choices: String...) -> String { choices.randomElement(using: &random) ?? "" }

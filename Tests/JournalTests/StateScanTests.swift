@@ -100,7 +100,7 @@ private final class RandomShard {
 }
 
 @Suite(.queued) struct StateScanTests {
-    private static let seeds = firstSeed..<firstSeed + (isLongRun ? 100 : 2)
+    private static let seeds = modelSeeds(fixed: 1...2, new: 100)
 
     /// The plain table has another name for the field `M`, as SQLite ignores the case of names.
     private func plain(_ expression: String) -> String {
@@ -164,7 +164,7 @@ private final class RandomShard {
         return text
     }
 
-    @Test(arguments: seeds.prefix(4))
+    @Test(arguments: modelSeeds(fixed: 1...2, new: 2))
     func `expressions that are accepted alone can be evaluated together, however deeply nested`(seed: UInt64) throws {
         let shard = try RandomShard(seed: seed, isStaged: false)
         let condition = deepest(shard.pick("m > 0", "M < 50", #"word = "m""#)) { try RowCondition($0) }

@@ -21,7 +21,7 @@ import Testing
         var keep: Int64?
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: modelSeeds(fixed: 1...4, new: 20))
     func `two jobs take exactly the expired credits that no call holds, beside calls and sales`(seed: UInt64) throws {
         var random = RandomGenerator(seed: seed)
         let credit = EntityTester<Ledger>()
@@ -78,6 +78,6 @@ import Testing
             }
             try #require(credit.state.balance == sales.reduce(0) { $0 + $1.left })
         }
-        #expect(expiriesBesideHolds > 0 && repetitions > 0)
+        #expect(isNewSeed(seed) || (expiriesBesideHolds > 0 && repetitions > 0))
     }
 }

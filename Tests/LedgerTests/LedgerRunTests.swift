@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test(arguments: firstSeed..<firstSeed + (isLongRun ? 1_000 : 50))
+    @Test(arguments: modelSeeds(fixed: 1...50, new: 1_000))
     func `a ledger decides as the model does, whenever its timer fires`(seed: UInt64) throws {
         var random = RandomGenerator(seed: seed)
         var ledger = LedgerRunner()
@@ -115,7 +115,10 @@ import Testing
             return (sum == 0 ? [] : ["the balances add up to \(sum)"])
                 + (states.contains { $0.held > 0 } ? ["a hold stays"] : [])
         }
-        let summary = try await workload.simulate(seeds: firstSeed...firstSeed + (isLongRun ? 199 : 4))
-        #expect(summary.operations > 0)
+        var operations = 0
+        for seed in modelSeeds(fixed: 1...5, new: 200) {
+            operations += try await workload.simulate(seeds: seed...seed).operations
+        }
+        #expect(operations > 0)
     }
 }

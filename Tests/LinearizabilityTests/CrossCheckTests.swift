@@ -20,7 +20,7 @@ import Testing
         let search = LinearizationSearch()
         let check = CounterCheck()
         var seen: [Judgement: Int] = [:]
-        for seed in UInt64(0)..<4_000 {
+        for seed in modelSeeds(fixed: 0..<4_000, new: 8_000) {
             var maker = HistoryMaker(seed: seed)
             maker.amounts = amounts
             maker.unknownPercent = Int(seed % 4) * 15

@@ -523,7 +523,7 @@ extension FileLoad.Options {
 
     /// Few customers and amounts, so that days often begin alike. The job always passes `--grown`, and labels a new day
     /// once that is refused.
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: modelSeeds(fixed: 1...4, new: 20))
     func `in any sequence of files, each call counts once, or the load stops or says what it assumed`(seed: UInt64)
         async throws
     {
@@ -574,7 +574,7 @@ extension FileLoad.Options {
                 }
                 #expect(try await ["a": it.balance("a"), "b": it.balance("b")] == model, "\(what)")
             }
-            #expect(exactLoads >= 15)
+            #expect(isNewSeed(seed) || exactLoads >= 15)
         }
     }
 

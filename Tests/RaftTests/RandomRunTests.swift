@@ -7,17 +7,14 @@ private let environment = ProcessInfo.processInfo.environment
 
 /// Raft alone, with its invariants checked after every step. CI skips it, as the simulator covers most of it.
 ///
-/// For more seeds: `HOLDFAST_LONG=1 HOLDFAST_TEST_SEEDS=20000 tools/test Raft RandomRunTests`.
 /// `HOLDFAST_VERBOSE` prints how often each fault occurred.
 @Suite("Random runs", .queued, .enabled(if: isLongRun, "needs HOLDFAST_LONG=1"))
 struct RandomRunTests {
-    private let seedCount = UInt64(environment["HOLDFAST_TEST_SEEDS"] ?? "") ?? 40
-
     private func run(
         _ voters: [UInt32], others: [UInt32] = [], faults: RandomRun.Faults, steps: Int = 3_000, mustProvoke: [String]
     ) {
         var counts: [String: Int] = [:]
-        for seed in 0..<seedCount {
+        for seed in modelSeeds(fixed: 0..<40, new: 100) {
             var run = RandomRun(voters: voters, others: others, faults: faults, seed: seed)
             run.run(steps: steps)
             for (what, count) in run.counts { counts[what, default: 0] += count }

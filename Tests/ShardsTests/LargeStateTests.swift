@@ -184,7 +184,7 @@ import Testing
         #expect(isEqual && states[0]?.count ?? 0 > 16 << 20)
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: modelSeeds(fixed: 1...3, new: 10))
     func `changes in place never show in another revision`(seed: UInt64) throws {
         var (leader, random) = (try leader(), RandomGenerator(seed: seed))
         var (committed, newest) = (1.0, 1.0)

@@ -303,7 +303,7 @@ struct ModelTests {
     @Test("replicas agree with each other, with a replay and with the model, and nothing takes effect twice")
     func random() throws {
         var total = ModelRun.Tally()
-        for seed in 1...60 as ClosedRange<UInt64> {
+        for seed in modelSeeds(fixed: 1...60, new: 600) {
             var run = try ModelRun(seed: seed)
             for _ in 0..<300 { try run.step() }
             try run.finish()
