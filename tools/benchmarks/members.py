@@ -66,7 +66,7 @@ def rest(run: Run, cluster: Holdfast, name: str) -> None:
 
 
 def processor_seconds(node: Process) -> float:
-    """More precise than `Process.cpu_seconds`, as an idle node uses few clock ticks."""
+    """From the scheduler's statistics, as an idle node uses few clock ticks."""
     threads = pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")
     return sum(int(file.read_text().split()[0]) for file in threads) / 1e9
 

@@ -42,11 +42,6 @@ class Process(subprocess.Popen[bytes]):
         self.kill()
         self.wait()
 
-    def cpu_seconds(self) -> float:
-        """The CPU time that it has used so far. Linux only."""
-        fields = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
-        return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
-
     def figure(self, file: str, field: str) -> int:
         """A number in one of its files in /proc, such as VmHWM in `status`. An ended process lacks some of them."""
         if found := re.search(rf"^{field}:\s*(\d+)", Path(f"/proc/{self.pid}/{file}").read_text(), re.MULTILINE):

@@ -1,5 +1,12 @@
 # shellcheck shell=bash
-# Measures the steps of tools/test and .ci/run, which source this file. STEP_TIMES names the file that collects their times.
+# Judges and measures the steps of tools/test, tools/gate and .ci/run. STEP_TIMES names the file that collects their times.
+
+# skipped_tests LOG…: prints what tools/system/edges, Swift Testing, a script or pytest has skipped; fails if there is nothing.
+# The gate's steps long-tests and archive-drill run the two kinds of tests that are excepted.
+skipped_tests() {
+    grep -ahE '^skipped |(Test|Suite|Step) .* skipped(:|\.$)|^[= ]*([0-9]+ [a-z]+, )*[1-9][0-9]* skipped\b' "$@" |
+        grep -avE 'needs HOLDFAST_LONG|run by tools/system/archive-drill'
+}
 
 # timed NAME COMMAND…
 timed() {
