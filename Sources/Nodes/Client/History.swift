@@ -1,7 +1,7 @@
 public import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
-package import HoldfastProtocol
+internal import HoldfastProtocol
 
 /// An event in an entity's history.
 public struct RecordedEvent<E: Entity>: Encodable, Sendable {
