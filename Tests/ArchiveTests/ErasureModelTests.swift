@@ -42,7 +42,14 @@ import Testing
         Case(seed: 6, hazards: [.listsOf090]), Case(seed: 7, hazards: [.listsOf0100]),
     ]
 
-    @Test(arguments: cases)
+    /// Each new seed repeats one of the cases.
+    static let newCases: [Case] = modelSeeds(fixed: [], new: 16).map { seed in
+        var run = cases[Int(seed % UInt64(cases.count))]
+        run.seed = seed
+        return run
+    }
+
+    @Test(arguments: cases + newCases)
     func `a list removes no living customer, and removes or names every erased one`(run: Case) async throws {
         try await ArchivedNode.run(retaining: run.retained, isTagged: true) { test in
             var life = Life(run, file: try await test.node.erasures())

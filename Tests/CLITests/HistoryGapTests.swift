@@ -68,7 +68,7 @@ import Testing
 
     private func check(_ read: (TrimmedHistory, inout Account) async throws -> Void) async throws {
         var gaps: Set<Gap> = []
-        for seed in UInt64(0)..<60 {
+        for seed in modelSeeds(fixed: 0..<60, new: 300) {
             var account = Account()
             try await read(TrimmedHistory(seed: seed), &account)
             #expect(account.reached == TrimmedHistory.newest, "seed \(seed)")

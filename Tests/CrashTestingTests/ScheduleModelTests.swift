@@ -41,7 +41,7 @@ import Testing
 
     @Test(arguments: [(300, 15), (1_000, 15), (3_000, 20)])
     func `every role of a suite meets every fault with about 15 commands`(startMilliseconds: Int, calls: Int) {
-        for seed in 0..<4 as Range<UInt64> {
+        for seed in modelSeeds(fixed: 0..<4, new: 20) {
             let setup = Model.Setup(callers: [suite(calls: calls)], serverStart: .milliseconds(startMilliseconds))
             let model = run(setup, seed: seed)
             #expect(model.roles.map(\.role.id) == Self.ids)
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func `a test of 30 calls meets all faults`() {
-        for seed in 0..<4 as Range<UInt64> {
+        for seed in modelSeeds(fixed: 0..<4, new: 20) {
             let call = [Model.Command(id: "price", isRead: true), Model.Command(id: "a")]
             let model = run(Model.Setup(callers: [Array(repeating: call, count: 30)]), seed: seed)
             #expect(Set(model.faults) == Set(Fault.defaultsOfTest(hasServer: true)), "seed \(seed)")
@@ -81,7 +81,7 @@ import Testing
 
     @Test(arguments: [2, 5])
     func `parallel callers share the faults, and cannot outrun them`(count: Int) {
-        for seed in 0..<3 as Range<UInt64> {
+        for seed in modelSeeds(fixed: 0..<3, new: 10) {
             let callers = (0..<count).map { caller in
                 ["first", "second"].flatMap { Array(repeating: [Model.Command(id: $0 + name(caller))], count: 15) }
             }
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: modelSeeds(fixed: 0..<40, new: 200))
     func `no call of any suite waits longer than promised, and the faults do not use up its time`(seed: UInt64) {
         var generator = RandomGenerator(seed: seed)
         func number(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &generator) }
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test func `without a server, each role meets doubt, and no client gives up`() {
-        for seed in 0..<6 as Range<UInt64> {
+        for seed in modelSeeds(fixed: 0..<6, new: 20) {
             let callers = Array(repeating: suite(calls: 10), count: 1 + Int(seed % 3))
             let model = run(Model.Setup(callers: callers, hasServer: false), seed: seed)
             #expect(!model.hasClientGivenUp && model.roles.flatMap(\.missed) == [], "seed \(seed)")

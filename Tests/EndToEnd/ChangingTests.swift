@@ -51,7 +51,7 @@ extension EndToEnd {
                 }
                 return held == paidIn ? [] : ["\(paidIn) cents were paid in, and the accounts hold \(held)"]
             }
-            let summary = try await bank.crashTest(programs: ["BankBefore", builtProgram("Bank")], seed: firstSeed, progress: { print($0) })
+            let summary = try await bank.crashTest(programs: ["BankBefore", builtProgram("Bank")])
             #expect(summary.replies > 0 && summary.faults["upgrade", default: 0] > 0)
         }
     }

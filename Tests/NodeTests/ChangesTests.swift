@@ -44,7 +44,7 @@ import Testing
     }
 
     /// HTTP and `--exec` keep to their limit, so their pages can end inside an entry.
-    @Test(arguments: 0..<20)
+    @Test(arguments: modelSeeds(fixed: 0..<20, new: 100))
     func `a reader that stops after any event gets all others from its position`(seed: UInt64) async throws {
         var random = RandomGenerator(seed: seed)
         let logs = MadeUpLogs(shards: Int.random(in: 1...4, using: &random), commands: 1...4, using: &random)

@@ -115,8 +115,9 @@ import Testing
     private static let shards = 7
     private static let events: UInt64 = 40
 
-    @Test(arguments: 0..<40) func `nothing is missed, and no shard has two readers`(seed: Int) throws {
-        var random = RandomGenerator(seed: UInt64(seed))
+    @Test(arguments: modelSeeds(fixed: 0..<40, new: 200))
+    func `nothing is missed, and no shard has two readers`(seed: UInt64) throws {
+        var random = RandomGenerator(seed: seed)
         let start = ContinuousClock.now
         let origin = FeedPosition(history: 7, shards: Self.shards)
         var record = ConsumerRecord()

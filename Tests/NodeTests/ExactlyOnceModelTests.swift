@@ -35,7 +35,7 @@ private struct New: Entity {
     /// Each entity's events, in order.
     private typealias Histories = [String: [New.Event]]
 
-    private static let seeds = UInt64(0)..<6
+    private static let seeds = modelSeeds(fixed: 0..<6, new: 12)
 
     /// Writes commands of up to six events with the old version, and passes a reader of the new one to `body`.
     /// - Parameter splitsOnNode: whether the node is upgraded too, so that it splits the events instead of the reader.

@@ -14,7 +14,7 @@ import Testing
         async throws
     {
         var seen: Set<ReaderModel.Occurrence> = []
-        for seed in 0..<8 as Range<UInt64> {
+        for seed in modelSeeds(fixed: 0..<8, new: 40) {
             let model = try await ReaderModel(kind, isShared: isShared, seed: seed)
             try await model.run()
             seen.formUnion(model.occurrences)

@@ -14,7 +14,7 @@ import Testing
         Erasure(entity: Erasure.hash(id, pepper), pepper: pepper, revision: 1, entries: [], keys: [])
     }
 
-    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(arguments: modelSeeds(fixed: 1...5, new: 20))
     func `entities may come and go while they are indexed`(seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         var table = EntityTable(settings: ShardSettings(), isComplete: true)
@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(arguments: modelSeeds(fixed: 1...5, new: 20))
     func `timers and effects may be set, parked and cancelled while they are indexed`(seed: UInt64) throws {
         var random = RandomGenerator(seed: seed)
         var leader = try Leader(KindRuntime(WorkTests.Till.self))

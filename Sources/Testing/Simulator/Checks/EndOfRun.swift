@@ -81,7 +81,6 @@ extension Simulation {
 
     private func endLoad() {
         log("the load is over")
-        progress.uncopied = .max
         phase = .healing(until: now + Self.bound)
         for (offset, entity) in scenario.entityIDs.enumerated() {
             callers[offset % callers.count].required.append(

@@ -34,7 +34,6 @@ struct ProgressCheck {
     /// When the current period began: each group's number of committed entries, and the end of each replica's log.
     var ends: [GroupID: Int] = [:]
     var held: [Replica: Int] = [:]
-    var uncopied = Int.max
 }
 
 /// The time between the last fault and the end of the load. Any cluster catches up once nothing is written, so only
