@@ -79,17 +79,18 @@ def _beside_redis(run: Run) -> None:
             run.ratio("the same against a bare INCR", ours + build, bare)
 
 
-def _beside_postgres(run: Run, counters: int) -> None:
+def _beside_postgres(run: Run, counters: int, connections: int) -> None:
     label = f"{counters:,} counter{'s' * (counters > 1)}"
+    choices = (16, CONNECTIONS) if connections > 1 else (1,)
     with _nodes(run) as nodes, KeyedPostgres(run, counters) as postgres:
-        ours = {f"HTTP with keys, {label}{build}": node for build, node in nodes.items()}
-        theirs = {f"{postgres.name}, {label}, {count} connections": count for count in (16, CONNECTIONS)}
+        ours = {f"HTTP with keys, {label}, {connections} connections{build}": node for build, node in nodes.items()}
+        theirs = {f"{postgres.name}, {label}, {count} connections": count for count in choices}
         for node in nodes.values():
             node.post(CONNECTIONS, 1, has_keys=True, keys=counters)
         answered = 0
         for name in run.alternating(*ours, *theirs):
             if name in ours:
-                ours[name].measure_http(name, connections=CONNECTIONS, has_keys=True, keys=counters)
+                ours[name].measure_http(name, connections=connections, has_keys=True, keys=counters)
             else:
                 answered += postgres.measure(name, theirs[name], script="keyed-increment", keys=counters).operations
         if (found := postgres.total() - counters) != answered:
@@ -103,8 +104,8 @@ def _beside_postgres(run: Run, counters: int) -> None:
 def same_job(run: Run) -> None:
     """Increments with a key and a kept event on one node, beside Redis and PostgreSQL, which do the same."""
     _beside_redis(run)
-    for counters in (KEYS, 1):
-        _beside_postgres(run, counters)
+    for counters, connections in [(KEYS, CONNECTIONS), (1, CONNECTIONS), (KEYS, 1)]:
+        _beside_postgres(run, counters, connections)
 
 
 def _repeated(seconds: int, count: int, scan: Callable[[], None]) -> Sample:
