@@ -76,27 +76,17 @@ def _callers(run: Run, addresses: dict[str, str]) -> Iterator[list[Caller]]:
     python = [str(PEERS / "bin/python"), "-B", str(ROOT / "clients/benchmarks/caller.py")]
     node = ["node", str(ROOT / "clients/benchmarks/caller.cjs")]
     cases = [
-        *[
-            (runtime, name, [*python, mode], system)
-            for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
-            for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]
-        ],
-        ("Node.js", OURS, [*node, "node:http"], "holdfast"),
-        ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
-        ("Node.js", "pg", [*node, "none"], "postgres"),
-    ]
+        *[(runtime, name, [*python, mode], system)
+          for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
+          for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]],
+        ("Node.js", OURS, [*node, "node:http"], "holdfast"), ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
+        ("Node.js", "pg", [*node, "none"], "postgres")]
     with contextlib.ExitStack() as stack:
         callers = []
         for runtime, name, command, system in cases:
-            process = stack.enter_context(
-                subprocess.Popen(
-                    [*command, system, addresses[system], str(CALLERS[runtime])],
-                    stdin=subprocess.PIPE,
-                    stdout=subprocess.PIPE,
-                    text=True,
-                    env=environment,
-                )
-            )
+            process = stack.enter_context(subprocess.Popen(
+                [*command, system, addresses[system], str(CALLERS[runtime])], stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE, text=True, env=environment))
             stack.callback(process.kill)
             callers.append(Caller(runtime, name, system, process))
         yield callers
@@ -107,11 +97,9 @@ def _check_totals(node: Holdfast, postgres: KeyedPostgres, made: collections.Cou
         return int(node.command("entity", "aggregate", kind, "--sum", "balance", "--prefix", prefix))
 
     found = {
-        ("holdfast", "increment"): total("counter", "bench-"),
-        ("holdfast", "metered"): total("counter", "usage"),
+        ("holdfast", "increment"): total("counter", "bench-"), ("holdfast", "metered"): total("counter", "usage"),
         ("holdfast", "paid"): total("ledger", "user") / PAID.changes["user"],
-        ("postgres", "paid"): int(postgres.psql("-c", PAID.count)),
-    }
+        ("postgres", "paid"): int(postgres.psql("-c", PAID.count))}
     for (system, job), count in found.items():
         if count != made[system, job]:
             raise RuntimeError(f"after {made[system, job]:,} calls of {job}, {system} shows {count:,}")
@@ -131,25 +119,21 @@ def client_calls(run: Run) -> None:
     """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg and pg."""
     _install_peers()
     made: collections.Counter[tuple[str, str]] = collections.Counter()
-    with TaggedKinds(run, 1, has_http=True) as node, Redis(run) as redis, KeyedPostgres(run, KEYS) as postgres:
+    with (TaggedKinds(run, 1, has_http=True) as node, Redis(run) as redis,
+          KeyedPostgres(run, KEYS) as postgres):
         for schema in (METERED, PAID):
             postgres.psql("-v", f"keys={KEYS}", "-f", HERE / f"postgres/{schema.name}-call-schema.sql")
         script = output_of("redis-cli", "-p", redis.port, "SCRIPT", "LOAD", (HERE / "keyed-increment.lua").read_text())
         server = dict(setting.split("=") for setting in postgres.address.split())
         addresses = {
-            "holdfast": f"http://127.0.0.1:{node.ports[0][1]}",
-            "redis": f"redis://127.0.0.1:{redis.port} {script}",
-            "postgres": "postgresql://{user}@{host}:{port}/{dbname}".format(**server),
-        }
+            "holdfast": f"http://127.0.0.1:{node.ports[0][1]}", "redis": f"redis://127.0.0.1:{redis.port} {script}",
+            "postgres": "postgresql://{user}@{host}:{port}/{dbname}".format(**server)}
         with _callers(run, addresses) as callers:
             for job, runtime in [(job, runtime) for job in JOBS for runtime in CALLERS]:
                 count = 20 if run.options.quick else JOBS[job] * run.seconds
                 # The script for Redis does only an increment.
-                peers = [
-                    each
-                    for each in callers
-                    if each.runtime == runtime and (each.system != "redis" or job in ("increment", "read"))
-                ]
+                peers = [each for each in callers if each.runtime == runtime
+                         and (each.system != "redis" or job in ("increment", "read"))]
                 warm_up = int(count * WARM_UP_ROUNDS[runtime])
                 rates: dict[str, list[float]] = {each.name: [] for each in peers}
                 for each in peers:

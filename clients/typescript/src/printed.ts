@@ -36,17 +36,17 @@ import type {
 } from "./schemas.js";
 
 export class Counter extends Entity<CounterState> {
-  /** Adds `by`, or 1 without an amount, and replies with the new balance. The refusal is CounterRefusal. */
+  /** As `add`, but adds 1 without an amount. The refusal is CounterAddRefusal. */
   async increment(...given: _IncrementArguments<CounterIncrement, SendOptions>): Promise<Receipt<number>> {
-    return this._send("increment", ...counterArguments("increment", given));
+    return this._send(...counterArguments("increment", given));
   }
   /** Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal. */
   async add(...given: _AddArguments<CounterAdd, SendOptions>): Promise<Receipt<number>> {
-    return this._send("add", ...counterArguments("add", given));
+    return this._send(...counterArguments("add", given));
   }
   /** Sets the balance, and replies with the previous one. The refusal is any. */
   async set(...given: _SetArguments<CounterSet, SendOptions>): Promise<Receipt<number>> {
-    return this._send("set", ...counterArguments("set", given));
+    return this._send(...counterArguments("set", given));
   }
   async balance(body: Record<string, never> = {}, options: AskOptions = {}, ...surplus: []): Promise<number> {
     return this._ask("balance", optionalBody(body), options, surplus);
@@ -55,12 +55,16 @@ export class Counter extends Entity<CounterState> {
   get(options: AskOptions = {}, ...surplus: []): Promise<number> {
     return this.balance({}, options, ...surplus);
   }
+  /** The seconds until the balance returns to 0, rounded up. Null if no expiry is pending. */
+  ttl(options: _CallOptions = {}, ...surplus: []): Promise<number | null> {
+    return this._ttl(options, surplus);
+  }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      increment: (...given: _IncrementArguments<CounterIncrement, _PrepareOptions>) => this._prepareCommand<number>("increment", ...counterArguments("increment", given)),
-      add: (...given: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>("add", ...counterArguments("add", given)),
-      set: (...given: _SetArguments<CounterSet, _PrepareOptions>) => this._prepareCommand<number>("set", ...counterArguments("set", given)),
+      increment: (...given: _IncrementArguments<CounterIncrement, _PrepareOptions>) => this._prepareCommand<number>(...counterArguments("increment", given)),
+      add: (...given: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>(...counterArguments("add", given)),
+      set: (...given: _SetArguments<CounterSet, _PrepareOptions>) => this._prepareCommand<number>(...counterArguments("set", given)),
       balance: (body: Record<string, never> = {}, ...surplus: []) => this._prepareQuery<number>("balance", optionalBody(body), surplus),
       get: (...surplus: []) => this._prepareQuery<number>("balance", {}, surplus),
     };

@@ -286,7 +286,7 @@ export interface LedgerAttemptsReply {
 
 export interface _Refusals {
   "counter": {
-    "increment": CounterRefusal;
+    "increment": CounterAddRefusal;
     "add": CounterAddRefusal;
     "set": any;
   };

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Literal
 
-from ._arguments import _OMITTED, _counter_body, _increment_body, _optional_body, _required
+from ._arguments import _OMITTED, _counter_body, _increment, _optional_body, _required
 
 # Pickles of release 0.5.0 look here for the names that are imported with `as`.
 from ._attempts import _Command as _Command
@@ -66,11 +66,14 @@ class _CounterPreparer(_Preparer):
         self,
         by: int | CounterIncrement = _OMITTED,
         *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: int | None = None,
         body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
-        return self._send("increment", _increment_body(by, body), key, if_revision)
+        return self._send(*_increment(by, body, min=min, max=max, expiresIn=expires_in), key, if_revision)
 
     def add(
         self,
@@ -124,13 +127,16 @@ class Counter(Entity[CounterState]):
         self,
         by: int | CounterIncrement = _OMITTED,
         *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: int | None = None,
         body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """Adds `by`, or 1 without an amount, and replies with the new balance. The refusal is CounterRefusal."""
-        return self._send("increment", _increment_body(by, body), key, if_revision, wait)
+        """As `add`, but adds 1 without an amount. The refusal is CounterAddRefusal."""
+        return self._send(*_increment(by, body, min=min, max=max, expiresIn=expires_in), key, if_revision, wait)
 
     def add(
         self,
@@ -168,6 +174,10 @@ class Counter(Entity[CounterState]):
     def get(self, *, is_local: bool = False) -> int:
         """The balance."""
         return self.balance(is_local=is_local)
+
+    def ttl(self) -> int | None:
+        """The seconds until the balance returns to 0, rounded up. None if no expiry is pending."""
+        return self._ttl()
 
 
 class _LedgerPreparer(_Preparer):

@@ -74,7 +74,7 @@ class HoldfastStorage(Storage):
         return HoldfastError
 
     def _counter(self, key: str) -> Counter:
-        """A key may contain what a caller has sent. If that made it an invalid ID, the caller would escape its limit."""
+        """A key may contain a caller's input. If that made it an invalid ID, the caller would escape its limit."""
         encoded = key.encode(errors="surrogatepass")
         valid = encoded.decode(errors="ignore")
         if valid == key and len(encoded) <= _ID_BYTES_MAX:
