@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastCLI
 @testable import HoldfastClient
 
-/// A reader of a history gets each event, or is told that it is gone, whenever its node trims.
+/// A reader of a history gets each event, or learns that it is gone, whenever its node trims.
 @Suite(.queued, .endsIfHung) struct HistoryGapTests {
     /// A counter whose node sends short pages, and may trim before any request.
     private final class TrimmedHistory: ClusterAccess {
@@ -49,7 +49,7 @@ import Testing
 
     private enum Gap: CaseIterable { case beginning, middle, end }
 
-    /// Checks that what a reader gets and what it is told add up to the history.
+    /// Checks that the events and the gaps that a reader gets add up to the history.
     private struct Account {
         var reached: UInt64 = 0
         var gaps: Set<Gap> = []

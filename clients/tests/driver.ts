@@ -45,8 +45,9 @@ export async function shortCalls(): Promise<number> {
   await client.atomic([counter.prepare.increment(5), counter.prepare.add(5, { max: 100 }), counter.prepare.set(0)]);
   // @ts-expect-error A limit beside a body would be ignored.
   await counter.add({ by: 5 }, { max: 100 });
-  // @ts-expect-error Only `add` has limits.
   await counter.increment(5, { max: 100 });
+  // @ts-expect-error `set` has no limits.
+  await counter.set(5, { max: 100 });
   return (await counter.set(0)).reply + (await counter.get());
 }
 

@@ -137,4 +137,4 @@ def test_a_framework_admits_exactly_its_limit_under_the_crash_test(shell: Shell,
         f"holdfast crash-test --faults kill,killall,errors --seconds {UNTIL_IT_ENDS} --setting shards=2"
         f" --serve '{server.format(port)}' --test 'python limited.py {port}'"
     )
-    assert report["passed"] and not report["notTested"], report
+    assert report["passed"] and not report.get("missed"), report

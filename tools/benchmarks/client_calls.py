@@ -155,7 +155,7 @@ def _hits(workers: list[subprocess.Popen[str]], seconds: int) -> Sample:
 def limits(run: Run) -> None:
     """Hits of the library `limits` in our storage and in its Redis storage, by one process and by eight."""
     _install_peers()
-    command = [PEERS / "bin/python", "-B", ROOT / "clients/benchmarks/limit_hits.py"]
+    command = [str(PEERS / "bin/python"), "-B", str(ROOT / "clients/benchmarks/limit_hits.py")]
     environment = os.environ | {"PYTHONPATH": str(ROOT / "clients/python/src")}
     with Holdfast(run, 1, has_http=True) as node, Redis(run) as redis, contextlib.ExitStack() as stack:
         uris = {node: f"holdfast://127.0.0.1:{node.ports[0][1]}", redis: f"redis://127.0.0.1:{redis.port}"}

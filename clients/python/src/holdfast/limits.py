@@ -31,7 +31,7 @@ class HoldfastStorage(Storage):
     """Counts fixed windows. The library rejects its other strategies for this storage when a limiter is created."""
 
     # The library declares it as an attribute of instances.
-    STORAGE_SCHEME = ["holdfast", "holdfast+https"]  # noqa: RUF012
+    STORAGE_SCHEME = ["holdfast", "holdfast+https"]
 
     def __init__(
         self,
