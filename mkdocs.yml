@@ -41,9 +41,27 @@ plugins:
         docs/operate/deploy.md#proxies-and-connections: docs/operate/proxies.md
         docs/operate/monitor.md#test-the-prometheus-alerts: docs/operate/monitor.md#alerts
         docs/operate/size-a-cluster.md#production-checklist: docs/operate/deploy.md#production-checklist
-        docs/reference/compatibility.md#while-some-nodes-run-05: docs/operate/upgrade.md#from-05-without-downtime
-        docs/reference/compatibility.md#while-some-nodes-run-07: docs/operate/upgrade.md#from-07-without-downtime
+        docs/reference/compatibility.md#while-some-nodes-run-05: CHANGELOG.md#upgrading-from-05
+        docs/reference/compatibility.md#while-some-nodes-run-07: CHANGELOG.md#upgrading-from-07
         docs/reference/known-limits.md#archives: docs/operate/archive.md
+        docs/operate/upgrade.md#from-09-without-downtime: CHANGELOG.md#upgrading-from-09
+        docs/reference/compatibility.md#changes-after-09: CHANGELOG.md#upgrading-from-09
+        docs/operate/upgrade.md#from-08-without-downtime: CHANGELOG.md#upgrading-from-08
+        docs/reference/compatibility.md#changes-after-08: CHANGELOG.md#upgrading-from-08
+        docs/operate/upgrade.md#from-07-without-downtime: CHANGELOG.md#upgrading-from-07
+        docs/reference/compatibility.md#changes-after-07: CHANGELOG.md#upgrading-from-07
+        docs/operate/upgrade.md#from-06-without-downtime: CHANGELOG.md#upgrading-from-06
+        docs/reference/compatibility.md#changes-after-06: CHANGELOG.md#upgrading-from-06
+        docs/operate/upgrade.md#from-05-without-downtime: CHANGELOG.md#upgrading-from-05
+        docs/reference/compatibility.md#changes-after-05: CHANGELOG.md#upgrading-from-05
+        docs/operate/upgrade.md#from-04-without-downtime: CHANGELOG.md#upgrading-from-04
+        docs/operate/upgrade.md#from-03-without-downtime: CHANGELOG.md#upgrading-from-03
+        docs/reference/compatibility.md#changes-after-03: CHANGELOG.md#upgrading-from-03
+        docs/operate/upgrade.md#from-02: CHANGELOG.md#upgrading-from-02
+        docs/reference/compatibility.md#changes-after-02: CHANGELOG.md#upgrading-from-02
+        docs/operate/upgrade.md#from-01: CHANGELOG.md#upgrading-from-01
+        docs/reference/compatibility.md#changes-after-01: CHANGELOG.md#upgrading-from-01
+        docs/operate/upgrade.md#clean-up-after-older-releases: CHANGELOG.md
 
 markdown_extensions:
   - pymdownx.highlight

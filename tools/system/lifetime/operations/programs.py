@@ -120,7 +120,7 @@ def upgrade_holdfast(life: Life) -> None:
 
 
 def _erase_orders_again(life: Life) -> None:
-    """As docs/operate/upgrade.md advises: release 0.3 can log an entity's timer, and so its id, after the erasure."""
+    """As CHANGELOG.md advises: release 0.3 can log an entity's timer, and so its id, after the erasure."""
     for entity in list(life.model.erasures):
         if entity.kind == "order" and not life.model.may_be_named(entity):
             life.customers.erase(entity, insists=True)
