@@ -62,6 +62,10 @@ plugins:
         docs/operate/upgrade.md#from-01: CHANGELOG.md#upgrading-from-01
         docs/reference/compatibility.md#changes-after-01: CHANGELOG.md#upgrading-from-01
         docs/operate/upgrade.md#clean-up-after-older-releases: CHANGELOG.md
+        docs/reference/known-limits.md#conditions: docs/guides/lists-and-feeds.md#conditions-that-may-surprise-you
+        docs/reference/known-limits.md#loads: docs/reference/loader.md
+        docs/reference/known-limits.md#crash-tests: docs/guides/test-recovery.md#what-a-test-can-miss
+        docs/guides/ledgers.md#a-service-in-python: docs/guides/ledgers.md#reserve-with-a-client
 
 markdown_extensions:
   - pymdownx.highlight

@@ -1,4 +1,4 @@
-"""Crash-tests the atomic service of the guide to ledgers. `tools/system/clients PROGRAM --crash SEED…` runs it.
+"""Crash-tests the service in atomic_service.py. `tools/system/clients PROGRAM --crash SEED…` runs it.
 
 Every call has two overlapping attempts, which list their ledgers in random orders. Some of their readers hang up.
 """
@@ -8,7 +8,6 @@ import http.client
 import json
 import os
 import random
-import re
 import socket
 import sys
 import tempfile
@@ -77,7 +76,7 @@ def check(client: Client) -> None:
 
 
 def passes(program: str, seed: str) -> bool:
-    service = re.findall(r"```python\n(.*?)```", (Path(__file__).parents[1] / "ledgers.md").read_text(), re.DOTALL)[0]
+    service = Path(__file__).with_name("atomic_service.py").read_text()
     shuffled = service.replace("reserve(estimates,", "reserve(dict(random.sample([*estimates.items()], 3)),")
     assert shuffled != service and "atomic=True" in service
     with socket.create_server(("127.0.0.1", 0)) as free:

@@ -17,7 +17,8 @@ from holdfast.testing import LocalNode
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
-ATOMIC_SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+ATOMIC_SERVICE = Path(__file__).with_name("atomic_service.py").read_text()
+[ALERT] = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
 [MOVE] = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
