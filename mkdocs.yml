@@ -66,6 +66,14 @@ plugins:
         docs/reference/known-limits.md#loads: docs/reference/loader.md
         docs/reference/known-limits.md#crash-tests: docs/guides/test-recovery.md#what-a-test-can-miss
         docs/guides/ledgers.md#a-service-in-python: docs/guides/ledgers.md#reserve-with-a-client
+        docs/reference/journal-format.md#the-files-status: docs/reference/sql-views.md#the-files-status
+        docs/reference/journal-format.md#one-entitys-events: docs/reference/sql-views.md#one-entitys-events
+        docs/reference/journal-format.md#a-current-value: docs/reference/sql-views.md#a-current-value
+        docs/reference/journal-format.md#a-ledgers-events: docs/reference/sql-views.md#a-ledgers-events
+        docs/README.md#start: docs/README.md#use-and-operate-holdfast
+        docs/README.md#understand: docs/README.md#use-and-operate-holdfast
+        docs/README.md#build: docs/README.md#use-and-operate-holdfast
+        docs/README.md#operate: docs/README.md#use-and-operate-holdfast
 
 markdown_extensions:
   - pymdownx.highlight
@@ -80,49 +88,35 @@ nav:
   - Home:
       - Overview: README.md
       - All pages: docs/README.md
-  - Start:
-      - docs/start/first-cluster.md
-      - docs/start/python-service.md
-      - docs/start/node-service.md
-      - docs/start/go-and-java.md
-      - docs/start/when-not-to-use.md
-      - Swift tutorials:
-          - docs/start/two-node-cluster.md
-          - Sources/API/Holdfast/Holdfast.docc/YourFirstEntity.md
-          - Sources/API/Holdfast/Holdfast.docc/WithMacros.md
-          - Sources/API/Holdfast/Holdfast.docc/TicketShop.md
-  - Concepts:
-      - docs/concepts/model.md
-      - docs/concepts/answers.md
-      - docs/concepts/glossary.md
-  - Guides:
-      - In any language:
-          - docs/guides/charge-a-customer.md
+  - Use and operate:
+      - docs/start/install.md
+      - The three uses:
           - docs/guides/counters.md
           - docs/guides/counter-recipes.md
+          - docs/guides/flask-and-fastapi-limits.md
+          - docs/guides/inspect-with-sqlite3.md
+          - docs/guides/test-recovery.md
+      - Billing:
+          - docs/guides/charge-a-customer.md
           - docs/guides/ledgers.md
           - docs/guides/paid-streams.md
+      - Tutorials:
+          - docs/start/first-cluster.md
+          - docs/start/python-service.md
+          - docs/start/node-service.md
+          - docs/start/go-and-java.md
+      - Understand:
+          - docs/concepts/model.md
+          - docs/concepts/answers.md
+          - docs/start/when-not-to-use.md
+          - docs/concepts/faq.md
+      - Work with data:
+          - docs/guides/typed-clients.md
           - docs/guides/atomic-commands.md
           - docs/guides/older-clusters.md
-          - docs/guides/load-a-file.md
           - docs/guides/lists-and-feeds.md
-          - docs/guides/inspect-with-sqlite3.md
+          - docs/guides/load-a-file.md
           - docs/guides/forget-an-entity.md
-          - docs/guides/typed-clients.md
-          - docs/guides/test-recovery.md
-      - In Swift:
-          - docs/guides/embed-in-hummingbird.md
-          - docs/guides/swift-life-cycle.md
-          - docs/guides/timers-and-messages.md
-          - docs/guides/webhooks.md
-          - Sources/API/Holdfast/Holdfast.docc/DaysAndClocks.md
-          - Sources/API/Holdfast/Holdfast.docc/ActingTogether.md
-          - docs/guides/change-an-entity.md
-          - docs/guides/stored-json.md
-          - docs/guides/read-models.md
-          - docs/guides/own-routes.md
-          - Test your entities: Sources/API/HoldfastTesting/HoldfastTesting.docc/HoldfastTesting.md
-  - Operate:
       - Set up:
           - docs/operate/deploy.md
           - docs/operate/containers.md
@@ -130,9 +124,7 @@ nav:
           - docs/operate/proxies.md
           - docs/operate/size-a-cluster.md
           - docs/operate/placement.md
-      - Monitor:
           - docs/operate/monitor.md
-          - docs/reference/alerts.md
       - Back up:
           - docs/operate/back-up-and-restore.md
           - docs/operate/archive.md
@@ -142,17 +134,43 @@ nav:
           - docs/operate/replace-a-node.md
           - docs/operate/add-shards.md
           - docs/operate/recover.md
-  - Reference:
+  - Build with Swift:
+      - Tutorials:
+          - docs/start/two-node-cluster.md
+          - Sources/API/Holdfast/Holdfast.docc/YourFirstEntity.md
+          - Sources/API/Holdfast/Holdfast.docc/WithMacros.md
+          - Sources/API/Holdfast/Holdfast.docc/TicketShop.md
+          - Test your entities: Sources/API/HoldfastTesting/HoldfastTesting.docc/HoldfastTesting.md
+      - Background work:
+          - docs/guides/timers-and-messages.md
+          - Sources/API/Holdfast/Holdfast.docc/DaysAndClocks.md
+          - Sources/API/Holdfast/Holdfast.docc/ActingTogether.md
+          - docs/guides/webhooks.md
+          - docs/guides/read-models.md
+      - Stored data:
+          - docs/guides/change-an-entity.md
+          - docs/guides/stored-json.md
+      - Services:
+          - docs/guides/swift-life-cycle.md
+          - docs/guides/embed-in-hummingbird.md
+          - docs/guides/own-routes.md
+      - Reference:
+          - Swift package: Sources/API/Holdfast/Holdfast.docc/Holdfast.md
+          - Sources/API/Holdfast/Holdfast.docc/WhatIsStable.md
+  - Look up:
       - Interfaces:
           - docs/reference/settings.md
           - docs/reference/commands.md
           - docs/reference/http.md
-          - docs/reference/errors.md
-          - docs/reference/metrics.md
+          - docs/reference/sql-views.md
           - docs/reference/loader.md
-          - Swift package: Sources/API/Holdfast/Holdfast.docc/Holdfast.md
           - Python package: clients/python/README.md
           - TypeScript package: clients/typescript/README.md
+      - Meanings:
+          - docs/reference/errors.md
+          - docs/reference/metrics.md
+          - docs/reference/alerts.md
+          - docs/concepts/glossary.md
       - Limits:
           - docs/reference/limits.md
           - docs/reference/known-limits.md
@@ -162,13 +180,7 @@ nav:
       - Releases:
           - CHANGELOG.md
           - docs/reference/compatibility.md
-          - Sources/API/Holdfast/Holdfast.docc/WhatIsStable.md
-      - Formats:
-          - docs/reference/journal-format.md
-          - docs/reference/archive-format.md
-          - docs/reference/wire-protocol.md
-  - FAQ: docs/concepts/faq.md
-  - Contribute:
+  - Change Holdfast:
       - CONTRIBUTING.md
       - ARCHITECTURE.md
       - docs/internals/testing.md
@@ -184,3 +196,7 @@ nav:
           - docs/internals/tour/erasure.md
           - docs/internals/tour/crash.md
           - docs/internals/tour/other-paths.md
+      - Formats:
+          - docs/reference/journal-format.md
+          - docs/reference/archive-format.md
+          - docs/reference/wire-protocol.md

@@ -9,6 +9,7 @@ struct RunElsewhere {
     static let list: [String: RunElsewhere] = [
         // The rest of the script, tools/prepare and a build, has run before any test.
         "tools/demo": Self(file: "Tests/EndToEnd/DemoTests.swift", words: #"["demo", "--folder", folder]"#),
+        "holdfast demo": Self(file: "Tests/EndToEnd/DemoTests.swift", words: #"["demo", "--folder", folder]"#),
         // Builds, and runs most other tests.
         "tools/test": Self(file: ".ci/run", words: "\ntools/test\n"),
         // Creates and builds a package, which takes minutes, so it is part of the release gate.
