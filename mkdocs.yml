@@ -74,6 +74,8 @@ plugins:
         docs/README.md#understand: docs/README.md#use-and-operate-holdfast
         docs/README.md#build: docs/README.md#use-and-operate-holdfast
         docs/README.md#operate: docs/README.md#use-and-operate-holdfast
+        docs/reference/known-issues.md#clocks: docs/reference/known-limits.md#operating
+        docs/operate/monitor.md#background-work-and-disk-space: docs/operate/monitor.md#background-work
 
 markdown_extensions:
   - pymdownx.highlight
