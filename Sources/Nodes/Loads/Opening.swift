@@ -1,7 +1,8 @@
 /// The hashes in the `opening` of a load's record. They share one text, as nodes of 0.5 refuse further members.
 enum Opening: Equatable {
-    /// Of the first hundred commands, and of the unused values in the first line (for refused lines: of its mark
-    /// and error, and the label). Releases up to 0.5 wrote only the first.
+    /// `hundred` is the hash of the file's first hundred commands, and `firstUnused` that of the unused values in its
+    /// first line. In a file that `--refused` wrote, `firstUnused` instead covers that line's `load_mark` and
+    /// `load_error`, and the load's label. Releases up to 0.5 wrote only `hundred`.
     case lines(hundred: String?, firstUnused: String?)
     /// For keys that were made: of the kind and command, of what the keys are made from, and the load's id without keys.
     case keys(series: String, columns: String, plainID: String)

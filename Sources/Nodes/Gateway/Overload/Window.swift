@@ -4,9 +4,8 @@ internal import HoldfastPrimitives
 /// a value without a clock.
 ///
 /// This is the only limit that follows latency instead of a queue's own delay. It is needed because begun work is
-/// forwarded to other nodes, where it waits unseen and cannot be dropped. Without it, an import beside two slow nodes
-/// made every small command time out, and a flood of large atomic requests left almost no successes. A fixed limit
-/// would be either too high for a slow CPU or too low for a slow disk.
+/// forwarded to other nodes, where it waits unseen and cannot be dropped. Too much of it would make other commands time
+/// out. A fixed limit would be either too high for a slow CPU or too low for a slow disk.
 ///
 /// The limit grows while requests take less than a *target*, and shrinks while they take more. Time on a disk is no
 /// evidence of load, so the target allows for the node's own flushes. The network and the disks of other nodes are not
