@@ -1,4 +1,7 @@
 version: 1
 builder:
   configs:
-    - documentation_targets: [Holdfast, HoldfastCommands, HoldfastTesting, HoldfastEntities, HoldfastNode]
+    - documentation_targets:
+        [Holdfast, HoldfastEntities, HoldfastNode, HoldfastClient, HoldfastCommands, HoldfastHTTP, HoldfastLedger,
+         HoldfastMacros, HoldfastTesting, HoldfastWebhooks, HoldfastOperations, HoldfastArchive, HoldfastS3,
+         HoldfastReadModels, HoldfastPostgreSQL]
