@@ -126,7 +126,7 @@ def succeed(exchange: mocks.Exchange) -> None:
     parts = exchange.seen.body if re.search("/v1/(batch|atomic)", exchange.path) else {}
     results = [fields | {"status": 200, "body": fields} for _ in parts.get("requests", parts.get("commands", []))]
     pages = {"entities": [], "next": None, "events": [], "more": False, "position": "p", "results": results}
-    return exchange.send(200, fields | pages | {"state": {}, "revision": 1, "count": 1})
+    return exchange.send(200, fields | pages | {"state": {}, "revision": 1, "count": 1, "timers": []})
 
 
 def mistakes(table: Table, run: Callable[[list[str], str], list[bool]], node_url: str) -> list[str]:
