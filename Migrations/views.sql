@@ -1,4 +1,4 @@
--- The journal's views. Change them here, and in docs/reference/journal-format.md: a journal that is opened for writing gets these
+-- The journal's views. Change them here, and in docs/reference/sql-views.md: a journal that is opened for writing gets these
 -- definitions if its own differ. The views in the numbered migrations are those of older files, and stay as they are.
 -- A released view keeps its columns in their order, as scripts rely on them, so a new column goes at the end. Those named
 -- `internal_…` are only steps of other views, and may change.
