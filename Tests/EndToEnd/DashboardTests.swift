@@ -44,13 +44,14 @@ extension EndToEnd {
 
         @Test func `a history goes on after an erasure, and says what is gone`() async throws {
             try await run { page, address in
-                let revisions = "[...$('rows').rows].map(row => row.dataset.revision).join(' ') + '.'"
+                let revisions = "` Revisions: ${[...$('rows').rows].map(row => row.dataset.revision)}.`"
                 try await page.open("\(address)#kind=counter&id=poor")
-                try await page.expect(revisions, has: "1.")
+                try await page.expect(revisions, has: "Revisions: 1.")
                 let post = "{ method: 'POST', body: '{\"by\":1}', headers: { 'Content-Type': 'application/json' } }"
                 _ = try await page.value(
                     of: "fetch(path, { method: 'DELETE' }).then(() => fetch(path + '/add', \(post))).then(() => 0)")
-                try await page.expect("$('gap').textContent + \(revisions)", has: "up to revision 2 are erased.3.")
+                try await page.expect(
+                    "$('gap').textContent + \(revisions)", has: "up to revision 2 are erased. Revisions: 3.")
             }
         }
 
