@@ -32,12 +32,12 @@ struct CounterIncrement: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The counter's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
-    @Argument(help: ArgumentHelp("How much to add; 1 by default.", valueName: "n"), transform: WholeNumber.option)
+    @Argument(help: ArgumentHelp("How much to add; 1 by default.", valueName: "amount"), transform: WholeNumber.option)
     var amount: Int64?
 
     @Option(
         name: .customLong("by"), parsing: .unconditional,
-        help: ArgumentHelp("How much to add, in place of <n>; may be negative.", valueName: "n"),
+        help: ArgumentHelp("How much to add, in place of <amount>; may be negative.", valueName: "n"),
         transform: WholeNumber.option)
     var namedAmount: Int64?
 
