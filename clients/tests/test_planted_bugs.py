@@ -50,11 +50,14 @@ SIMULTANEOUS_RUNS = 5 if IS_LONG else 8
 def crash_test(shell: Shell, name: str, server: str, test: str, check: str, seed: int) -> Any:
     """Runs in a directory of its own. The commands get the server's port in place of PORT."""
     folder = shutil.copytree(Path(__file__).with_name("planted"), shell.folder / f"{name}-{seed}")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = str(free.getsockname()[1])
-    options = f"--serve 'python3 {server}' --test 'python3 {test}' --check 'python3 {check}'".replace("PORT", port)
+    options = f"--serve 'python3 {server}' --test 'python3 {test}' --check 'python3 {check}'"
     own = Shell(folder, str(shell.folder / "holdfast"))
-    return own.run(f"holdfast crash-test {options} --seed {seed} --folder run 2>progress.log")
+    # While this socket is bound, the server can listen on the port, but the system assigns it to no other run.
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        options = options.replace("PORT", str(reserved.getsockname()[1]))
+        return own.run(f"holdfast crash-test {options} --seed {seed} --folder run 2>progress.log")
 
 
 def visit(shell: Shell, seed: int, *shops: str) -> Any:
