@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import holdfast.limits
+import mocks
 import pytest
 from holdfast import Client, HoldfastError
 from holdfast.testing import LocalCluster, LocalNode
@@ -82,6 +83,46 @@ def test_an_outage_raises_the_error_that_the_library_expects(holdfast_node: Loca
         storage(holdfast_node.url, timeout=0, wrap_exceptions=True).get_expiry("a")
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_only_the_first_call_of_an_outage_waits_for_its_end(seed: int) -> None:
+    choose = random.Random(seed).choice
+    is_down = was_failing = False
+
+    def respond(exchange: mocks.Exchange) -> None:
+        if is_down:
+            return exchange.send(503, mocks.error_of("unavailable"))
+        return exchange.send(200, mocks.RECEIPT | {"timers": []})
+
+    script, seen = mocks.Script([respond]), set()
+    with mocks.running(["mock", "mock"], script) as urls:
+        ours = storage(*urls, timeout=1)
+        calls = [lambda: ours.incr("a", 60), lambda: ours.get("a"), lambda: ours.get_expiry("a"), ours.check]
+        for is_down in [True, True, False, True] + [choose([True, True, False]) for _ in range(6)]:
+            script.seen.clear()
+            try:
+                has_failed = choose(calls)() is False
+            except HoldfastError:
+                has_failed = True
+            attempts = len(script.seen)
+            assert has_failed == is_down
+            if is_down:
+                assert attempts == len(urls) if was_failing else attempts > len(urls)
+                seen.add(was_failing)
+            was_failing = is_down
+    assert seen == {True, False}
+
+
+def test_a_window_is_over_although_its_timer_has_not_fired() -> None:
+    """A restore suspends the timers. A limit with `deduct_when` only reads, so no command would end its window."""
+
+    def respond(exchange: mocks.Exchange) -> None:
+        exchange.send(200, {"reply": 7, "timers": [{"name": "expiry", "dueInMilliseconds": due}]})
+
+    with mocks.running(["mock"], mocks.Script([respond])) as urls:
+        for due in (0, 1):
+            assert storage(*urls).get("a") == (7 if due else 0)
+
+
 def test_what_cannot_work_fails_at_the_start() -> None:
     for name, strategy in STRATEGIES.items():
         if name != "fixed-window":
@@ -94,6 +135,8 @@ def test_what_cannot_work_fails_at_the_start() -> None:
     for option in ["socket_timeout", "context"]:
         with pytest.raises(ConfigurationError, match=option):
             storage("127.0.0.1:1", **{option: ssl.create_default_context()})
+    with pytest.raises(ConfigurationError, match="number of seconds"):
+        storage("127.0.0.1:1", timeout="2")
 
 
 def test_a_restricted_token_is_enough_over_tls(shell: Shell) -> None:

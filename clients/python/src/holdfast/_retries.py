@@ -174,6 +174,9 @@ class _Attempts:
         pause = 0.0
         # It is faster to ask a node that answers again than to wait for a silent one.
         if all(self._has_answer and other.is_silent(caller._patience) for other in self._untried):
+            if not caller._repeats_rounds:
+                self.is_exhausted = True
+                return False
             self._untried = list(caller._nodes)
             self._has_answer = False
             self._rounds += 1
@@ -188,6 +191,9 @@ class _Attempts:
 
 class _Caller:
     """Chooses nodes, retries, and remembers what is in doubt. A subclass supplies the transport."""
+
+    # If false, a call fails once it has tried each node.
+    _repeats_rounds = True
 
     def __init__(
         self,

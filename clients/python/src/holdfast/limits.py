@@ -5,18 +5,20 @@ Importing this module registers the schemes `holdfast://` and `holdfast+https://
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import inspect
 import re
 import ssl
 import time
+from collections.abc import Iterator
 from typing import NoReturn
 from urllib.parse import unquote
 
 from limits.errors import ConfigurationError
 from limits.storage import Storage
 
-from ._errors import HoldfastError
+from ._errors import HoldfastError, NotCommitted, OutcomeUnknown
 from ._printed import Client, Counter
 from ._transport import _result_of
 
@@ -66,6 +68,8 @@ class HoldfastStorage(Storage):
             )
         if context and not parts["tls"]:
             raise ConfigurationError("the option context has no effect without TLS: use holdfast+https://")
+        if not isinstance(timeout, (int, float)):
+            raise ConfigurationError(f"the option timeout is a number of seconds, not {timeout!r}")
         urls = [f"{'https' if parts['tls'] else 'http'}://{node}" for node in nodes]
         self._client = Client(urls, token=token or unquote(parts["token"] or ""), context=context, timeout=timeout)
 
@@ -82,24 +86,47 @@ class HoldfastStorage(Storage):
         digest = "#" + hashlib.sha256(encoded).hexdigest()
         return self._client.counter(encoded[: _ID_BYTES_MAX - len(digest)].decode(errors="ignore") + digest)
 
+    @contextlib.contextmanager
+    def _noting_outages(self) -> Iterator[None]:
+        """After a call has failed, calls try each node only once, until one of them succeeds.
+
+        Otherwise every request would wait for the whole timeout, and the service would stall despite its fallback.
+        """
+        try:
+            yield
+        except (NotCommitted, OutcomeUnknown):
+            self._client._repeats_rounds = False
+            raise
+        self._client._repeats_rounds = True
+
+    def _seconds_left(self, key: str) -> float | None:
+        with self._noting_outages():
+            return _result_of(self._counter(key)._requests.seconds_until_expiry())
+
     def incr(self, key: str, expiry: int, amount: int = 1) -> int:
-        return self._counter(key).add(amount, expires_in=expiry).reply
+        with self._noting_outages():
+            return self._counter(key).add(amount, expires_in=expiry).reply
 
     def get(self, key: str) -> int:
-        return self._counter(key).get()
+        """A read has the balance of an ended window until its timer fires, and a restore suspends the timers."""
+        if self._seconds_left(key) == 0:
+            return 0
+        with self._noting_outages():
+            return self._counter(key).get()
 
     def get_expiry(self, key: str) -> float:
         """The library compares the result with this machine's clock, and expects the present if no window is open."""
-        seconds = _result_of(self._counter(key)._requests.seconds_until_expiry())
+        seconds = self._seconds_left(key)
         return time.time() + (seconds or 0)
 
     def clear(self, key: str) -> None:
-        self._counter(key).set(0)
+        with self._noting_outages():
+            self._counter(key).set(0)
 
     def check(self) -> bool:
         try:
             # The library's keys have this prefix, so a token that is restricted to them may read it.
-            self._client.counter("LIMITER/").get()
+            self.get("LIMITER/")
         except HoldfastError:
             return False
         return True
