@@ -87,6 +87,13 @@ def counter_history(life: Life) -> Answers:
     return {"counter history": [line["balance"] for line in reversed(lines)], "the state and the amounts": from_state}
 
 
+def meter_expiry(life: Life) -> Answers:
+    """A meter may share its shard with rate limits, but has no expiry of its own."""
+    if not life.cluster.is_upgraded:
+        return {}
+    return {"counter ttl": life.cluster.look("counter ttl", life.dice.choice(METERS).id).json["ttl"], "the model": None}
+
+
 def one_history(life: Life) -> Answers:
     if life.settings.retain is not None:
         return {}
@@ -155,6 +162,7 @@ DESCRIPTIONS: list[Callable[[Life], Answers]] = [
     one_balance,
     counter_sums,
     counter_history,
+    meter_expiry,
     one_history,
     consumers,
     waiting_effects,
