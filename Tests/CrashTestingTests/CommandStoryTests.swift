@@ -13,7 +13,7 @@ import Testing
     /// The server sends a command, which fails as told or else is acknowledged.
     private func send(
         _ key: String?, to id: String = "calls", by amount: Int = 1, _ response: AnswerFault? = nil,
-        during fault: Fault? = nil
+        isCutOff: Bool = false, during fault: Fault? = nil
     ) {
         var message = HTTPMessage(
             startLine: "POST /v1/entities/counter/\(id)/add HTTP/1.1", body: Array(#"{"by":\#(amount)}"#.utf8))
@@ -25,7 +25,7 @@ import Testing
         let ending = HTTPProxy.Ending(
             results: response?.followsCommit == false ? [:] : [0: .init(status: 200)],
             faults: response.map { [0: $0] } ?? [:], status: response == nil ? 200 : nil)
-        proxy.note(ending, of: request, since: .now)
+        proxy.note(isCutOff ? HTTPProxy.Ending(results: [:]) : ending, of: request, since: .now)
     }
 
     private func cause(ofTestThatFailsAfter fault: Fault? = nil) throws -> LikelyCause {
@@ -87,6 +87,14 @@ import Testing
         send(next)
         let cause = try cause()
         #expect(cause.observation.contains("with another key") && cause.advice.hasSuffix("Retry with the same key."))
+    }
+
+    @Test func `a command that was not stalled may come again within its second, and vouches for no key`() throws {
+        send("call-0-1799054400", .brokenAfterCommit, during: .workload)
+        send("call-0-1799054402")
+        send("call-1-1799054402", isCutOff: true, during: .workload)
+        send("call-1-1799054402")
+        #expect(try cause().observation.contains("sent the same command with another key"))
     }
 
     @Test func `a command that keeps its key does not vouch for another command of the call`() throws {

@@ -238,8 +238,8 @@ final class HTTPProxy: Sendable {
                 }
                 let failure = UnansweredCommands.Failure(
                     outcome: outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
-                    sentAt: clock.timestamp(from), fault: fault, isOfServer: request.isOfServer,
-                    payload: payloads[position])
+                    sentAt: clock.timestamp(from), fault: fault, isInjected: !ending.faults.isEmpty,
+                    isOfServer: request.isOfServer, payload: payloads[position])
                 state.record.unanswered.note(failure, of: command)
             }
             guard let ticket else { return }

@@ -15,6 +15,8 @@ struct UnansweredCommands: Sendable {
         var isReplayed = false
         var sentAt: String
         var fault: Fault?
+        /// Whether the proxy itself has failed it.
+        var isInjected = false
         var isOfServer = false
         var payload: JSONValue?
     }
@@ -68,7 +70,10 @@ struct UnansweredCommands: Sendable {
     private var numbersOfKeyed: [ProxiedCommand: Int] = [:]
     /// The entries that no equal command has followed yet, oldest first.
     private var awaitingNext: [Content: [Int]] = [:]
-    /// The roles in which a command has come again with its key after the server was killed.
+    /// The commands that the proxy has stalled for a kill of the server. Others may come again within the same second,
+    /// when even a key that contains the time is unchanged.
+    private var stalled: Set<ProxiedCommand> = []
+    /// The roles in which such a command has come again with its key.
     private var keepingKeys: Set<Role> = []
     private var notedCount = 0
     /// False once a command has found no room.
@@ -107,11 +112,16 @@ struct UnansweredCommands: Sendable {
     mutating func noteAnswer(to command: ProxiedCommand) {
         guard let number = numbersOfKeyed.removeValue(forKey: command), let noted = numbered.removeValue(forKey: number)
         else { return }
-        if noted.entry.fault == .workload { keepingKeys.insert(Role(of: command)) }
+        if stalled.remove(command) != nil { keepingKeys.insert(Role(of: command)) }
         stopAwaiting(number, noted.content)
     }
 
     mutating func note(_ failure: Failure, of command: ProxiedCommand) {
+        defer {
+            if failure.fault == .workload, failure.isInjected, numbersOfKeyed[command] != nil {
+                stalled.insert(command)
+            }
+        }
         if let number = numbersOfKeyed[command], var noted = numbered[number] {
             noted.entry.attempts += 1
             noted.entry.fault = failure.fault
