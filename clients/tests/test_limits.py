@@ -90,12 +90,13 @@ def test_only_the_first_call_of_an_outage_waits_for_its_end(seed: int) -> None:
 
     def respond(exchange: mocks.Exchange) -> None:
         if is_down:
-            return exchange.send(503, mocks.error_of("unavailable"))
+            # The time is up after the second round.
+            return exchange.send(503, mocks.error_of("unavailable"), mocks.LATER if len(script.seen) > 2 else None)
         return exchange.send(200, mocks.RECEIPT | {"timers": []})
 
     script, seen = mocks.Script([respond]), set()
     with mocks.running(["mock", "mock"], script) as urls:
-        ours = storage(*urls, timeout=1)
+        ours = storage(*urls, timeout=60)
         calls = [lambda: ours.incr("a", 60), lambda: ours.get("a"), lambda: ours.get_expiry("a"), ours.check]
         for is_down in [True, True, False, True] + [choose([True, True, False]) for _ in range(6)]:
             script.seen.clear()
@@ -103,10 +104,9 @@ def test_only_the_first_call_of_an_outage_waits_for_its_end(seed: int) -> None:
                 has_failed = choose(calls)() is False
             except HoldfastError:
                 has_failed = True
-            attempts = len(script.seen)
             assert has_failed == is_down
             if is_down:
-                assert attempts == len(urls) if was_failing else attempts > len(urls)
+                assert len(script.seen) == (2 if was_failing else 4)
                 seen.add(was_failing)
             was_failing = is_down
     assert seen == {True, False}
@@ -120,7 +120,7 @@ def test_a_window_is_over_although_its_timer_has_not_fired() -> None:
 
     with mocks.running(["mock"], mocks.Script([respond])) as urls:
         for due in (0, 1):
-            assert storage(*urls).get("a") == (7 if due else 0)
+            assert storage(*urls, timeout=60).get("a") == (7 if due else 0)
 
 
 def test_what_cannot_work_fails_at_the_start() -> None:

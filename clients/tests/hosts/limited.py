@@ -54,4 +54,4 @@ if __name__ == "__main__":
     statuses = [status(f"http://127.0.0.1:{sys.argv[1]}/") for _ in range(CALLS)]
     assert statuses == [200] * LIMIT + [429] * (CALLS - LIMIT), statuses
     with holdfast.Client(os.environ["HOLDFAST_URLS"], timeout=120) as client:
-        assert [counter["state"]["balance"] for counter in client.counter.entities(prefix="LIMITER/")] == [CALLS]
+        assert [counter["state"] for counter in client.counter.entities(prefix="LIMITER/")] == [{"balance": CALLS}]
