@@ -134,7 +134,8 @@ import Testing
             }
         }
         let body = document["paths"]?["/v1/events/counter"]?["post"]?["requestBody"]
-        #expect(body?["content"]?["application/json"]?["schema"]?.wrappedSchema == .reference("CounterFeedRequest"))
+        // With a choice of null, generated Python clients rename the class, and fail without a body.
+        #expect(body?["content"]?["application/json"]?["schema"] == .reference("CounterFeedRequest"))
     }
 
     /// Blanks the values that depend on the cluster or the time.

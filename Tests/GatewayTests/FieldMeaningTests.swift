@@ -11,8 +11,7 @@ import Testing
     @Test func `the reference explains exactly the fields of each request body`() {
         for operation in HTTPOperation.all {
             let explained = Set((FieldMeanings.ofBodies[operation.id] ?? [:]).keys)
-            let body = operation.body?.schema
-            let fields = names(in: (body?.wrappedSchema ?? body)?["properties"])
+            let fields = names(in: operation.body?.schema["properties"])
             #expect(explained == fields, "\(operation.path)")
         }
     }

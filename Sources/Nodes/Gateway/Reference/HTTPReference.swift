@@ -129,8 +129,7 @@ package enum HTTPReference {
     }
 
     private static func bodyLines(_ operation: HTTPOperation) -> [String] {
-        guard let body = operation.body?.schema else { return [] }
-        let schema = body.wrappedSchema ?? body
+        guard let schema = operation.body?.schema else { return [] }
         let required = schema["required"]?.array ?? []
         return (schema["properties"]?.object?.members ?? []).map { field in
             let type = field.value["type"]?.string ?? field.value["type"]?.array?.first?.string ?? "JSON"

@@ -27,9 +27,8 @@ package final class HTTPOperation: Sendable {
 
         var schema: JSONValue {
             switch self {
-            case .required(let schema): schema
-            // Generated clients send `null` for an omitted body. A list of types would change their classes.
-            case .optional(let schema): ["anyOf": [schema, ["type": "null"]]]
+            // A node takes `null` for an omitted body. Describing that would change the classes of generated clients.
+            case .required(let schema), .optional(let schema): schema
             }
         }
     }
