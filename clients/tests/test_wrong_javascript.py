@@ -33,7 +33,9 @@ ROLES = {
     "id": Role('"a:@t"', {RIGHT: "word date", AS_STRING: "number false true", REJECTED: "empty array"}),
     # JavaScript converts it before the client sees it.
     "objectKey": Role('"a:@t"', {RIGHT: " ".join(WRONG_VALUES.keys() - {"undefined"})}),
-    "amount": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function"}),
+    "increment": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function"}),
+    # A missing amount or body is left to the node, so that it does not stop the rest of a batch.
+    "amount": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function undefined null"}),
     "field": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function undefined null"}),
     "estimate": Role("-5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function"}),
     "cost": Role("4", {RIGHT: "number"}),
@@ -41,9 +43,9 @@ ROLES = {
     "costs": Role("4", {RIGHT: "number", "5": "object"}),
     "receiver": Role('"b"', {RIGHT: "word date", REJECTED: f"{NO_STRING} empty function undefined null"}),
     "limit": Role("9", {RIGHT: "number", OMITTED: "undefined null", REJECTED: NO_NUMBER}),
-    "addBody": Role("{ by: 5 }", {REJECTED: f"{NO_OBJECT} object function"}),
-    "reserveBody": Role('{ hold: "h", by: 5 }', {REJECTED: f"{NO_OBJECT} object function"}),
-    "releaseBody": Role('{ hold: "h" }', {REJECTED: f"{NO_OBJECT} object function"}),
+    "addBody": Role("{ by: 5 }", {REJECTED: f"{NO_OBJECT} object function undefined null"}),
+    "reserveBody": Role('{ hold: "h", by: 5 }', {REJECTED: f"{NO_OBJECT} object function undefined null"}),
+    "releaseBody": Role('{ hold: "h" }', {REJECTED: f"{NO_OBJECT} object function undefined null"}),
     "hold": Role('"h"', {RIGHT: "word date", REJECTED: f"{NO_STRING} empty function undefined null"}),
     # A query that needs no field may skip its body, as in `balance(undefined, options)`.
     "queryBody": Role("{}", {RIGHT: "object", "{}": "undefined null"}),
@@ -103,7 +105,7 @@ HOLD_OPTIONS = "{ <callKey key> <limit releaseIn> <holdWait waitSeconds> <stray>
 
 # The forms of the first argument of each command.
 COMMANDS = {
-    "counter.increment": ["<amount>", "{ <field by> <stray> }"],
+    "counter.increment": ["<increment>", "{ <field by> <stray> }"],
     "counter.add": ["<amount>", f"{{ <field by> {LIMITS} <limit expiresIn> <stray> }}"],
     "counter.set": ["<amount>", "{ <field to> <stray> }"],
     "ledger.add": ["<addBody>", f"{{ <field by> {LIMITS} {ALSO}, <stray> }}"],
@@ -147,7 +149,7 @@ def forms() -> dict[str, list[str]]:
         table[prepared(method)] += in_requests(f"{prepared(method)}({{}}, {{ <stray> }})")
     for method in ("counter.increment", "counter.add", "counter.set"):
         table[method] += [
-            f"{method}(<amount>, {{}})",
+            f"{method}({COMMANDS[method][0]}, {{}})",
             *endings(f"{method}({{ {'to' if 'set' in method else 'by'}: 5 }}, ", SEND),
         ]
     for method in ("counter.increment", "counter.add"):
@@ -286,17 +288,15 @@ def test_the_table_has_every_public_method(module: Path, url: str, tmp_path: Pat
     assert set(json.loads(output_of(LIST_METHODS, module, url, tmp_path))) == TABLE.forms.keys() | WITHOUT_ARGUMENTS
 
 
-def test_the_compiler_rejects_an_amount_that_may_be_missing(module: Path, tmp_path: Path) -> None:
+def test_increment_fits_the_interfaces_and_mocks_of_programs(module: Path, tmp_path: Path) -> None:
     source = tmp_path / "meter.mts"
     source.write_text(f"""
         import {{ Client }} from "{module}";
-        declare const tokens: number | undefined;
         const counter = new Client("").counter("a");
         counter.increment();
         [{{}}].map(counter.prepare.balance);
-        // @ts-expect-error
-        counter.increment(tokens);
-        // @ts-expect-error
-        counter.prepare.increment(tokens, {{ key: "k" }});""")
+        const meter: {{ increment(by?: number): Promise<unknown> }} = counter;
+        const mock: Pick<typeof counter, "increment"> = {{ increment: (by?: number | object) => counter.add(1) }};
+        counter.increment.bind(counter, 1)({{ key: "k" }});""")
     options = ["--strict", "--skipLibCheck", "--noEmit", "--target", "es2022", "--module", "node16"]
     subprocess.check_call(["tsc", *options, source])

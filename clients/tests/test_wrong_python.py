@@ -33,7 +33,8 @@ NO_OBJECT = "empty word number False True list"
 
 ROLES = {
     "id": Role('"a:@t"', {RIGHT: "word", AS_STRING: "number", REJECTED: "empty"}),
-    "amount": Role("5", {RIGHT: "number", REJECTED: NO_NUMBER}),
+    # A missing amount or body is left to the node, so that it does not stop the rest of a batch.
+    "amount": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
     "field": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
     "estimate": Role("-5", {RIGHT: "number", REJECTED: NO_NUMBER}),
     "cost": Role("4", {RIGHT: "number"}),
@@ -42,12 +43,12 @@ ROLES = {
     "holdReceiver": Role('"b"', {RIGHT: "word", AS_STRING: "number", REJECTED: "empty"}),
     "limit": Role("9", {RIGHT: "number", OMITTED: "None", REJECTED: NO_NUMBER}),
     "releaseIn": Role("9", {RIGHT: "number", OMITTED: "None", REJECTED: "empty False True list dict"}),
-    "byBody": Role('{"by": 5}', {RIGHT: "number", REJECTED: NO_NUMBER}),
-    "toBody": Role('{"to": 5}', {RIGHT: "number", REJECTED: NO_NUMBER}),
+    "byBody": Role('{"by": 5}', {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
+    "toBody": Role('{"to": 5}', {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
     "secondBody": Role("None", {RIGHT: "None"}),
-    "addBody": Role('{"by": 5}', {REJECTED: f"{NO_OBJECT} dict"}),
-    "reserveBody": Role('{"hold": "h", "by": 5}', {REJECTED: f"{NO_OBJECT} dict"}),
-    "releaseBody": Role('{"hold": "h"}', {REJECTED: f"{NO_OBJECT} dict"}),
+    "addBody": Role('{"by": 5}', {REJECTED: f"{NO_OBJECT} dict None"}),
+    "reserveBody": Role('{"hold": "h", "by": 5}', {REJECTED: f"{NO_OBJECT} dict None"}),
+    "releaseBody": Role('{"hold": "h"}', {REJECTED: f"{NO_OBJECT} dict None"}),
     "hold": Role('"h"', {RIGHT: "word", REJECTED: f"{NO_STRING} empty None"}),
     # The signature of a query that needs no field has always allowed None.
     "queryBody": Role("{}", {RIGHT: "dict", "{}": "None"}),

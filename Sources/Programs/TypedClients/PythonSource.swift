@@ -63,8 +63,8 @@ struct PythonSource {
     private func arguments(of message: TypedClient.Message) -> String {
         let name = Words.quoted(message.name)
         guard let form = message.shortForm else {
-            if message.isBodyNeeded { return name + #", _required("the body", body)"# }
-            return name + (message.isBodyObject ? ", _optional_body(body)" : ", body")
+            // A node rejects a missing body that it needs. In a batch, that fails only its own command.
+            return name + (message.isBodyObject && !message.isBodyNeeded ? ", _optional_body(body)" : ", body")
         }
         let limits = form.hasLimits ? ", min=min, max=max, expiresIn=expires_in" : ""
         if form.hasDefault { return "*_increment(\(form.field), body\(limits))" }

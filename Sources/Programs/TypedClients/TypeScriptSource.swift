@@ -119,8 +119,9 @@ struct TypeScriptSource {
             let (options, result, call) =
                 message.isQuery ? ("AskOptions", reply, "_ask") : ("SendOptions", "Receipt<\(reply)>", "_send")
             // Only the body of a message without required fields may be undefined, as in `balance(undefined, options)`.
-            let optional = message.isBodyObject ? "optionalBody(body)" : "body"
-            let arguments = "\(name), " + (message.isBodyNeeded ? #"required("the body", body)"# : optional)
+            // A node rejects any other missing body. In a batch, that fails only its own command.
+            let arguments =
+                "\(name), " + (message.isBodyObject && !message.isBodyNeeded ? "optionalBody(body)" : "body")
             lines.append(
                 "  async \(method)(body: \(body), options: \(options) = {}, ...surplus: []): Promise<\(result)> {")
             lines += ["    return this.\(call)(\(arguments), options, surplus);", "  }"]

@@ -4,7 +4,7 @@ import { checkNothingIsDropped, isRecord, required, warnOfUnknownOptions } from 
 import type { _PrepareOptions, SendOptions } from "./options.js";
 import type { _CommandName } from "./results.js";
 
-interface _CounterLimits {
+export interface _CounterLimits {
   /** A negative amount is refused if the balance would end below this. */
   min?: number | null;
   /** A positive amount is refused if the balance would end above this. */
@@ -18,11 +18,14 @@ export type _AddArguments<_Body, _Options> =
   | [by: number, options?: _Options & _CounterLimits]
   | [body: _Body, options?: _Options];
 
-/** Only a call without arguments adds 1. A default value would also replace an amount that is undefined. */
-export type _IncrementArguments<_Body, _Options> =
-  | []
-  | [by: number, options?: (_Options & _CounterLimits) | undefined]
-  | [by: number | _Body, options?: _Options | undefined];
+/**
+ * Only a call without arguments adds 1, and an amount that is undefined throws. The type allows one, because programs
+ * rely on the optional parameter in their interfaces and mocks.
+ */
+export type _IncrementArguments<_Body, _Options> = [
+  by?: number | _Body | undefined,
+  options?: (_Options & _CounterLimits) | undefined,
+];
 
 export type _SetArguments<_Body, _Options> = [to: number | _Body, options?: _Options | undefined];
 
@@ -36,7 +39,9 @@ export function counterArguments(
   given: readonly unknown[],
 ): [name: _CommandName, body: unknown, options: _PrepareOptions, surplus: unknown[]] {
   const [first, options = {}, ...surplus] = given as [unknown?, SendOptions?];
-  const amount = command === "increment" && given.length === 0 ? 1 : required(`the amount of “${command}”`, first);
+  let amount = first;
+  // A node rejects the other commands without an amount. In a batch, that fails only their own part.
+  if (command === "increment") amount = given.length === 0 ? 1 : required("the amount of “increment”", first);
   const field = command === "set" ? "to" : "by";
   const limits = command === "set" ? [] : ["min", "max", "expiresIn"];
   if (typeof amount === "object") {

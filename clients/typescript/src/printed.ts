@@ -1,6 +1,6 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
 
-import { optionalBody, required } from "./arguments.js";
+import { optionalBody } from "./arguments.js";
 import type { _AtomicOptions, _AtomicRequests, _AtomicResults } from "./atomic.js";
 import { type _AddArguments, type _IncrementArguments, type _SetArguments, counterArguments } from "./counters.js";
 import { Cluster, Entity } from "./entities.js";
@@ -82,19 +82,19 @@ export class Counter extends Entity<CounterState> {
 export class Ledger extends Entity<LedgerState> {
   /** The refusal is LedgerRefusal. */
   async add(body: LedgerAdd, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerAddReply>> {
-    return this._send("add", required("the body", body), options, surplus);
+    return this._send("add", body, options, surplus);
   }
   /** The refusal is LedgerRefusal. */
   async reserve(body: LedgerReserve, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerReserveReply>> {
-    return this._send("reserve", required("the body", body), options, surplus);
+    return this._send("reserve", body, options, surplus);
   }
   /** The refusal is LedgerRefusal. */
   async settle(body: LedgerSettle, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerSettleReply>> {
-    return this._send("settle", required("the body", body), options, surplus);
+    return this._send("settle", body, options, surplus);
   }
   /** The refusal is LedgerRefusal. */
   async release(body: LedgerRelease, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerReleaseReply>> {
-    return this._send("release", required("the body", body), options, surplus);
+    return this._send("release", body, options, surplus);
   }
   async balance(body: Record<string, never> = {}, options: AskOptions = {}, ...surplus: []): Promise<LedgerBalanceReply> {
     return this._ask("balance", optionalBody(body), options, surplus);
@@ -111,10 +111,10 @@ export class Ledger extends Entity<LedgerState> {
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      add: (body: LedgerAdd, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerAddReply>("add", required("the body", body), options, surplus),
-      reserve: (body: LedgerReserve, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReserveReply>("reserve", required("the body", body), options, surplus),
-      settle: (body: LedgerSettle, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerSettleReply>("settle", required("the body", body), options, surplus),
-      release: (body: LedgerRelease, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReleaseReply>("release", required("the body", body), options, surplus),
+      add: (body: LedgerAdd, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerAddReply>("add", body, options, surplus),
+      reserve: (body: LedgerReserve, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReserveReply>("reserve", body, options, surplus),
+      settle: (body: LedgerSettle, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerSettleReply>("settle", body, options, surplus),
+      release: (body: LedgerRelease, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReleaseReply>("release", body, options, surplus),
       balance: (body: Record<string, never> = {}, ...surplus: []) => this._prepareQuery<LedgerBalanceReply>("balance", optionalBody(body), surplus),
       holds: (body: LedgerHolds = {}, ...surplus: []) => this._prepareQuery<LedgerHoldsReply>("holds", optionalBody(body), surplus),
       undelivered: (body: LedgerUndelivered = {}, ...surplus: []) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", optionalBody(body), surplus),

@@ -170,12 +170,15 @@ def _whole_number(value: Any) -> int | None:
 
 
 def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> dict[str, object]:
-    """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name."""
+    """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name.
+
+    A missing amount is sent as null for the node to reject, so that in a batch it fails only its own command.
+    """
     given = [each for each in (amount, body) if each is not None and each is not _OMITTED]
     if len(given) > 1:
         raise TypeError(f"pass either {field} or body; nothing was sent")
     default = 1 if amount is _OMITTED and body is _OMITTED else None
-    document = _required("the amount", given[0] if given else default)
+    document = given[0] if given else default
     fields = dict(document) if isinstance(document, dict) else {field: document}
     for name, value in limits.items():
         if value is not None and fields.get(name) not in (None, value):

@@ -18,7 +18,6 @@ from ._arguments import (
     _known,
     _optional_body,
     _params_json,
-    _required,
     _search,
 )
 from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
@@ -316,22 +315,22 @@ class AsyncLedger(AsyncEntity[LedgerState]):
     async def add(
         self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerAddReply]:
-        return await self._send("add", _required("the body", body), key, if_revision, wait)
+        return await self._send("add", body, key, if_revision, wait)
 
     async def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReserveReply]:
-        return await self._send("reserve", _required("the body", body), key, if_revision, wait)
+        return await self._send("reserve", body, key, if_revision, wait)
 
     async def settle(
         self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerSettleReply]:
-        return await self._send("settle", _required("the body", body), key, if_revision, wait)
+        return await self._send("settle", body, key, if_revision, wait)
 
     async def release(
         self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReleaseReply]:
-        return await self._send("release", _required("the body", body), key, if_revision, wait)
+        return await self._send("release", body, key, if_revision, wait)
 
     async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> LedgerBalanceReply:
         reply: LedgerBalanceReply = await self._requests.ask("balance", _optional_body(body), is_local)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Literal
 
-from ._arguments import _OMITTED, _counter_body, _increment, _optional_body, _required
+from ._arguments import _OMITTED, _counter_body, _increment, _optional_body
 
 # Pickles of release 0.5.0 look here for the names that are imported with `as`.
 from ._attempts import _Command as _Command
@@ -186,22 +186,22 @@ class _LedgerPreparer(_Preparer):
     def add(
         self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerAddReply]]:
-        return self._send("add", _required("the body", body), key, if_revision)
+        return self._send("add", body, key, if_revision)
 
     def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerReserveReply]]:
-        return self._send("reserve", _required("the body", body), key, if_revision)
+        return self._send("reserve", body, key, if_revision)
 
     def settle(
         self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerSettleReply]]:
-        return self._send("settle", _required("the body", body), key, if_revision)
+        return self._send("settle", body, key, if_revision)
 
     def release(
         self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerReleaseReply]]:
-        return self._send("release", _required("the body", body), key, if_revision)
+        return self._send("release", body, key, if_revision)
 
     def balance(self, body: dict[str, Any] | None = None) -> Prepared[LedgerBalanceReply]:
         return self._ask("balance", _optional_body(body))
@@ -247,25 +247,25 @@ class Ledger(Entity[LedgerState]):
         self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerAddReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("add", _required("the body", body), key, if_revision, wait)
+        return self._send("add", body, key, if_revision, wait)
 
     def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReserveReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("reserve", _required("the body", body), key, if_revision, wait)
+        return self._send("reserve", body, key, if_revision, wait)
 
     def settle(
         self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerSettleReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("settle", _required("the body", body), key, if_revision, wait)
+        return self._send("settle", body, key, if_revision, wait)
 
     def release(
         self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReleaseReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("release", _required("the body", body), key, if_revision, wait)
+        return self._send("release", body, key, if_revision, wait)
 
     def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> LedgerBalanceReply:
         reply: LedgerBalanceReply = self._ask("balance", _optional_body(body), is_local)
