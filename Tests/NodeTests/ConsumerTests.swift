@@ -425,6 +425,27 @@ private final class Seen: Sendable {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a shared reader that is done leaves, although its change is kept`(acknowledgesInLoop: Bool) async throws {
+        try await run { node, counters in
+            _ = try await counters["a"].send(Counter.Increment(by: 1))
+            let consumer = counters.changes(as: "sum", shared: true)
+            func first() async throws -> Change<Counter>? {
+                for try await change in consumer {
+                    if acknowledgesInLoop { try await consumer.acknowledge(change) }
+                    return change
+                }
+                return nil
+            }
+            let change = try #require(try await first())
+            if !acknowledgesInLoop { try await consumer.acknowledge(change) }
+            let table = node.consumers()
+            while try await table.state("sum").0.readers != nil { try await Task.sleep(for: .milliseconds(10)) }
+            try await consumer.acknowledge(change)
+            #expect(try await table.state("sum").0.readers == nil)
+        }
+    }
+
     @Test func `readers that share a name divide the work, and the one that is left has all of it`() async throws {
         try await run { node, counters in
             for number in 1...40 { _ = try await counters["c\(number)"].send(Counter.Increment(by: Int64(number))) }

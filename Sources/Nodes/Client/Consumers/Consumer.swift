@@ -53,17 +53,18 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     ///   reading then. With a shared name also if another reader has the change's shard by now, or has taken over
     ///   shards because this one was disconnected for 30 seconds. That reader gets the unacknowledged changes again.
     public func acknowledge(_ change: Change<E>) async throws {
-        guard let reader = change.reader, reader.name == name, let position = change.position else {
+        guard let (iteration, number) = change.delivery, iteration.name == name, let position = change.position else {
             throw HoldfastEntities.Failure(
                 .malformed, "the consumer “\(name)” has not delivered this change; acknowledge only those that it has")
         }
-        try await reader.acknowledge(position, ofChangeIn: change.shard.number)
+        try await iteration.acknowledge(change: number, at: position, in: change.shard.number)
     }
 
     /// Reads the changes in batches.
     public struct AsyncIterator: AsyncIteratorProtocol {
         private let consumer: Consumer<E>
         private var reader: ConsumerReader<Change<E>>?
+        private var running: ConsumerIteration.Running?
 
         init(consumer: Consumer<E>) { self.consumer = consumer }
 
@@ -72,11 +73,12 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
             do {
                 if reader == nil {
                     reader = try await consumer.makeReader(ReaderState.Policy(acknowledging: .byApplication))
+                    running = reader.map { ConsumerIteration.Running($0.session) }
                 }
                 while true {
                     guard case .delivery(let changes)? = try await reader?.next() else { continue }
                     var change = changes.first
-                    change?.reader = reader?.session
+                    change?.delivery = running.map { ($0.iteration, $0.iteration.noteDelivery()) }
                     return change
                 }
             } catch _ where Task.isCancelled { return nil }

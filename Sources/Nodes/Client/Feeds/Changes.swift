@@ -29,8 +29,8 @@ public struct Change<E: Entity>: Sendable {
     fileprivate var progress: (batch: BatchPositions, events: Int)?
     /// What is delivered of its entry with this change.
     fileprivate var partialEntry: PartialEntry?
-    /// The consumer's reader that has delivered it, and that alone may acknowledge it.
-    var reader: ReaderSession?
+    /// The iteration over a consumer that has delivered it, and that alone may acknowledge it.
+    var delivery: (iteration: ConsumerIteration, number: Int)?
 
     var eventsDone: Int { progress?.events ?? 0 }
 }
