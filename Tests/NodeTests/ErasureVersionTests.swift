@@ -51,6 +51,25 @@ private struct Undeclared: Member {
     func apply(_: Borrowed) {}
 }
 
+/// Its schema lacks `note`, because no made-up value reaches that branch of its decoder.
+private struct Branching: Member {
+    static let kind = "member"
+    static let commands: Commands<Self> = ["borrow": Borrow<Self>.self]
+
+    var status = "new"
+    var note: String?
+    var isInactive: Bool { note == nil }
+    mutating func apply(_: Borrowed) { status = "borrower" }
+
+    init() {}
+
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        status = try fields.decode(String.self, forKey: .status)
+        if status == "borrower" { note = try fields.decodeIfPresent(String.self, forKey: .note) }
+    }
+}
+
 /// A caller that outlives the restarts of its node.
 private final class Connection: ClusterAccess {
     let node = Mutex<Node?>(nil)
@@ -115,6 +134,13 @@ private final class Connection: ClusterAccess {
         try await serving(First.self, borrowers: ["a"]) {
             await expectRejection { try await members(Undeclared.self).prepareErasure { $0.isInactive } }
         }
+    }
+
+    @Test func `the same code selects, although its schema lacks a field`() async throws {
+        let erasure = try await serving(Branching.self, borrowers: ["a"]) {
+            try await members(Branching.self).prepareErasure { $0.isInactive }
+        }
+        #expect(erasure.count == 1)
     }
 
     @Test func `a rollout after the preview leaves every entity`() async throws {

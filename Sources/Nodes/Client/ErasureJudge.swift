@@ -2,6 +2,8 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastSchemas
+internal import Synchronization
 
 /// The code by which a Swift caller selects states for an erasure. It judges only states that the same version has made.
 ///
@@ -20,7 +22,8 @@ struct ErasureJudge: Sendable {
             isSelected = nil
             return
         }
-        isSelected = { (entity, form) throws(Failure) in filter(try Self.state(of: entity, servedWith: form)) }
+        let own = OwnForm<E>()
+        isSelected = { (entity, form) throws(Failure) in filter(try Self.state(of: entity, servedWith: form, own)) }
     }
 
     /// Whether the selection depends on the version. A word in double quotes may be a field.
@@ -54,7 +57,9 @@ struct ErasureJudge: Sendable {
         return forms
     }
 
-    private static func state<E: Entity>(of entity: ListedEntity, servedWith form: KindForm?) throws(Failure) -> E {
+    private static func state<E: Entity>(of entity: ListedEntity, servedWith form: KindForm?, _ own: OwnForm<E>)
+        throws(Failure) -> E
+    {
         // A newer leader sends every state, or fails.
         guard let json = entity.state?.bytes else {
             throw Failure(
@@ -71,8 +76,9 @@ struct ErasureJudge: Sendable {
         } catch {
             throw Failure(.unreadableReply, "the state of “\(entity.id)” is not a \(E.self): \(error)")
         }
-        // Code with another schema is another version, even if its author has not raised the number.
-        if let field = missing.first(where: { form?.lacks("state.\($0)") == true }) {
+        // Code with another schema is another version, even if its author has not raised the number. A schema lacks
+        // the fields of a decoder's unexplored branches, so only a field that this program's schema has is evidence.
+        if let field = missing.first(where: { form?.lacks("state.\($0)") == true && !own.lacks("state.\($0)") }) {
             throw mismatch("the code that serves “\(entity.id)” has no field “\(field)”")
         }
         return state
@@ -83,5 +89,17 @@ struct ErasureJudge: Sendable {
             .versionsDiffer,
             "\(finding), so this program does not select its states for an erasure. The rollout must finish first, "
                 + "on the nodes and here")
+    }
+}
+
+/// The schema of the caller's code. Deriving it runs decoders on made-up values, so that is put off until it is needed.
+private final class OwnForm<E: Entity>: Sendable {
+    private let form = Mutex<KindForm?>(nil)
+
+    func lacks(_ path: String) -> Bool {
+        form.withLock { form in
+            form = form ?? KindForm(E.self)
+            return form?.lacks(path) == true
+        }
     }
 }
