@@ -47,6 +47,25 @@ import Testing
         }
     }
 
+    /// An entity that was erased at a revision, on a node that can serve only local reads of histories.
+    private struct ErasedHistory: ClusterAccess {
+        let erasure: UInt64
+
+        func perform(_ request: Request, timeout: Duration) async -> Response {
+            guard case .history(let history) = request, history.consistency == .local else {
+                return .failed(RequestFailure(.invalid, Failure(.noMajority, "the node is alone")))
+            }
+            guard history.after >= erasure else {
+                return .failed(RequestFailure(.invalid, Failure(.erased, "it was erased")))
+            }
+            return .json(EventPage(events: [], through: .zero, isLast: true))
+        }
+
+        func entities<E: Entity>(_ kind: E.Type, shards: Int) -> EntityCollection<E> {
+            EntityCollection(channel: self, timeout: .zero)
+        }
+    }
+
     private enum Gap: CaseIterable { case beginning, middle, end }
 
     /// Checks that the events and the gaps that a reader gets add up to the history.
@@ -91,6 +110,17 @@ import Testing
                     try account.note(goneThrough: try #require(failure.resumeAfter), in: history)
                 }
             }
+        }
+    }
+
+    @Test(arguments: Array(1...20) + [1_000_000, .max - 1, UInt64.max])
+    func `a local read finds the revision of an erasure without a leader`(erasure: UInt64) async {
+        for after in [0, erasure / 2, erasure - 1] {
+            let history = EntityHistory(kind: "counter", entity: [97], after: after, limit: 9, consistency: .local)
+            let failure = await #expect(throws: Failure.self) {
+                try await ErasedHistory(erasure: erasure).events(history, timeout: .zero)
+            }
+            #expect(failure?.code == .erased && failure?.resumeAfter == erasure)
         }
     }
 

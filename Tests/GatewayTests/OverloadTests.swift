@@ -239,7 +239,7 @@ import Testing
                 return $0.count
             }
             // The second page ends the stream.
-            guard count == 1 else { return .failed(RequestFailure(.invalid, .erased, "it is gone")) }
+            guard count == 1 else { return .failed(RequestFailure(.invalid, .historyTrimmed, "it is gone")) }
             return .document(page)
         }
         try await GatewayStage.run(backend) { address in

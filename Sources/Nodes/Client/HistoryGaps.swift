@@ -1,5 +1,4 @@
 package import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 
@@ -65,29 +64,24 @@ extension ClusterAccess {
         }
     }
 
-    /// A node's failure has no field for it, so it is looked up in the shard's erasures.
-    private func revisionOfErasure(in history: EntityHistory, timeout: Duration) async throws(Failure) -> UInt64? {
-        let questions = try await KindQuestions(history.kind) { await perform($0, timeout: timeout) }
-        let shard = questions.sharding.shard(of: history.entity)
-        func erasures(from hash: UInt64) async throws(Failure) -> ErasedRevisions {
-            try await questions.response(shard, .erasures(from: hash), history.consistency).decoded()
+    /// A node's failure has no field for it, but only a history that begins before the erasure fails. So the search
+    /// doubles its step until a read succeeds, and then halves the range. Each read is as local as the caller's.
+    private func revisionOfErasure(in history: EntityHistory, timeout: Duration) async throws(Failure) -> UInt64 {
+        var probe = history
+        probe.limit = 1
+        var (erased, readable) = (history.after, UInt64.max)
+        while readable - erased > 1 {
+            probe.after = erased + min(max(1, erased - history.after), (readable - erased) / 2)
+            do throws(Failure) {
+                let _: EventPage = try await perform(.history(probe), timeout: timeout).decoded()
+                readable = probe.after
+            } catch {
+                guard error.code == .erased else { throw error }
+                erased = probe.after
+            }
         }
-        // Every page has the pepper, and the last one little else.
-        guard let pepper = try await erasures(from: .max).pepper else { return nil }
-        let hash = Erasure.hash(history.entity, pepper)
-        return try await erasures(from: hash).erased.first { UInt64($0.entity, radix: 16) == hash }?.revision
+        return readable
     }
-}
-
-/// The fields of an `ErasurePage` that a reader needs. That type is in a module of the nodes.
-private struct ErasedRevisions: Decodable {
-    struct Erased: Decodable {
-        var entity: String
-        var revision: UInt64
-    }
-
-    var pepper: UniqueID?
-    var erased: [Erased]
 }
 
 extension Failure {
