@@ -50,9 +50,12 @@ import Testing
     {
         try await ArchivedNode.run(isTagged: true) { test in
             let ids = ["old:@acme", "new:@acme"]
-            let (node, wallets) = try await ArchivedNode.start(try await test.restore(try await test.backUp()).folder)
             try await test.add(to: ids[0])
             let before = try await test.backUp()
+            let (node, wallets) = try await ArchivedNode.start(try await test.restore(before).folder)
+            _ = try await test.moment()
+            try await test.add(to: "other:@globex")
+            let beside = try await test.backUp()
             _ = try await test.moment()
             #expect(try await wallets.prepareErasure(tag: "@acme").erase().unfinished == nil)
             let list = try await node.erasures()
@@ -68,6 +71,8 @@ import Testing
             #expect(erased.entities == 0 && erased.kept?.map(\.id) == ids.sorted())
             #expect(try await test.restored(ids) == [1, 1])
 
+            // This backup precedes the erasure, but shows that both clusters ran.
+            #expect(try await test.restore(beside, with: list).report.notErased?.map(\.id) == [ids[0]])
             // By themselves, this backup and this list look like those of a cluster and its successor.
             #expect(try await test.restore(before, with: list).report.removed?.map(\.id) == [ids[0]])
             let file = try await test.node.erasures().keeping(list)

@@ -91,6 +91,8 @@ private struct Life {
     private var random: RandomGenerator
     private var step = 0
     private var live = Copy()
+    /// The step in which the cluster of production was last replaced.
+    private var restored = 0
     /// The last step in which production has erased each ID.
     private var erasures: [String: Int] = [:]
     private(set) var file: ErasureList
@@ -118,7 +120,11 @@ private struct Life {
         #expect(removed.isSubset(of: erasedSince), context)
         #expect(everErased.isSubset(of: removed.union(kept)), context)
         #expect(removed.isDisjoint(with: kept), context)
-        if Set(run.hazards).isDisjoint(with: [.listsOf090, .listsOf0100]) { #expect(removed == erasedSince, context) }
+        // The copy of an earlier cluster cannot tell production from a staging copy that ran beside it.
+        let hasRival = run.hazards.contains(.stagingCopy) && copy.taken <= restored
+        if !hasRival, Set(run.hazards).isDisjoint(with: [.listsOf090, .listsOf0100]) {
+            #expect(removed == erasedSince, context)
+        }
         if run.hazards.isEmpty { #expect(kept.isEmpty && notes == nil, context) }
         var left = copy
         for id in removed { left.wallets[id] = nil }
@@ -148,11 +154,15 @@ private struct Life {
         backups.append((try await test.backUp(), live))
     }
 
-    /// Takes the last copies. If an unrelated cluster is saved after them, no lifetime casts doubt on its erasures.
+    /// Takes the last copies. Nothing shows that production has outlived the erasures that other clusters make next.
     mutating func finish(_ test: ArchivedNode) async throws {
+        // The customer of the very last erasure must be alive, whatever the seed.
+        step += 1
+        let last = try #require(Self.ids.last)
+        try await test.add(1, to: last)
+        live.wallets[last, default: (0, step)].balance += 1
         try await backUp(test)
         try await archiveOnce(test)
-        guard run.hazards.contains(.unrelatedCluster) else { return }
         for id in Self.ids { try await eraseElsewhere(id, test) }
     }
 
@@ -198,6 +208,7 @@ private struct Life {
             live = check(backup.copy, report.removed, report.notErased, report.notes)
         }
         live.shards = shards ?? live.shards
+        restored = step
         try await test.goOn(with: folder, retaining: run.retained)
     }
 
@@ -211,6 +222,8 @@ private struct Life {
         }
         let (node, wallets) = try await ArchivedNode.start(folder, isTagged: true)
         try await wallets[id].send(Wallet.Add(amount: 1))
+        // The file must show that both clusters ran, or else the copy looks like the successor of production.
+        try await save(listOf: test.node)
         if Bool.random(using: &random) {
             try await wallets[id].erase()
         } else {

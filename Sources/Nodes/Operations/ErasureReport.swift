@@ -25,7 +25,8 @@ extension RestoreReport {
     package static func note(unrelated clusters: [String]) -> String? {
         guard !clusters.isEmpty else { return nil }
         return "The list's erasures from cluster \(Problem.list(clusters)) remove nothing, because the list shows no "
-            + "history in common with this data. If release 0.9 or earlier has saved it, save it again."
+            + "history in common with this data. If release 0.9 or earlier has saved it, save it again. An import can "
+            + "hide a common history, so repeat its erasures in a restore of this data."
     }
 
     /// Says until when the result includes erasures.
@@ -59,8 +60,8 @@ extension RestoreReport.NotErased {
             case .covered: "it has messages on their way, which would be lost. Erase it once the cluster runs"
             case .writtenLater: "it may have been written after the listed erasure, which is from another history"
             case .leftBehind:
-                "a cluster kept running without the listed erasure, which may have been undone on purpose or made in a "
-                    + "staging copy"
+                "another cluster ran after or beside the one with the listed erasure, which may have been undone on "
+                    + "purpose or made in a staging copy"
             case .unrelated: "the listed erasure is from a cluster that shares no known history with this data"
             case .undecidable, .unaffected: "the list does not tell whether it was written before or after its erasure"
             }

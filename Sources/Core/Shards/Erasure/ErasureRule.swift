@@ -52,7 +52,8 @@ package enum ErasureVerdict: Comparable, Sendable {
     case undecidable
     /// The copy lacks the erasure, and may have written the entity since.
     case writtenLater
-    /// Another cluster kept running without the erasure. It may have been undone on purpose, or made in a staging copy.
+    /// Another cluster ran after the erasure, or beside the erasure's cluster. It may have been undone on purpose, or
+    /// made in a staging copy.
     case leftBehind
     case covered
 
@@ -94,7 +95,7 @@ package struct ListedErasure: Hashable, Sendable {
     }
 
     /// An erasure covers an entity only if it was certainly meant for that data: the entity was written before it, and
-    /// it was made by the copy's own cluster, or by a related one that was the only one running.
+    /// it was made by the copy's own cluster, or by a related one that is not known to have run beside another.
     /// - Parameters:
     ///   - own: the copy's last erasure of the same ID or tag.
     ///   - ownOfTag: the copy's last erasure of the entity's tag.
@@ -105,10 +106,11 @@ package struct ListedErasure: Hashable, Sendable {
         return byOrder == .covered && isLeftBehind ? .leftBehind : byOrder
     }
 
-    /// An erasure without a time may have been made whenever its cluster ran.
+    /// Two clusters that have run together may still have done so at the erasure, because a lifetime ends with the last
+    /// backup or list, not with the cluster.
     private var isLeftBehind: Bool {
         origin.otherLifetimes.contains { other in
-            facts.time.map { other.contains($0.milliseconds) } ?? other.overlaps(origin.lifetime)
+            other.overlaps(origin.lifetime) || facts.time.map { other.contains($0.milliseconds) } == true
         }
     }
 

@@ -57,9 +57,10 @@ extension ErasedFromArchive {
             CommandFailure(
                 .findings, "unfinished",
                 "the archive keeps \(counted(count, "listed entity", "listed entities")) in doubt. If an erasure is "
-                    + "still wanted, repeat it in a cluster that continues this archive: the running one, or a restore "
-                    + "of the archive. If it was undone on purpose or meant for other data, do not repeat it. In both "
-                    + "cases, save that cluster's list to a new file, and run this command with that file.")
+                    + "still wanted, repeat it with `holdfast entity erase` in a cluster that continues this archive: "
+                    + "the running one, or a restore of the archive. If it was undone on purpose or meant for other "
+                    + "data, do not repeat it. In both cases, save that cluster's list to a new file, and run this "
+                    + "command with that file.")
         }
     }
 }
