@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'nodes of two different clusters expect to be in one, so clients may reach either cluster''s data'
-          runbook: 'Decide which cluster has the data that you want to keep, and stop the nodes of the other. Do not run `holdfast cluster recover` on those. Set their data directories aside, because they may contain acknowledged commands that would otherwise be lost. Then start them with empty data directories and the seeds of the cluster that you keep. If both clusters are meant to exist, correct the seeds, or remove the member whose address the other cluster now uses.'
+          runbook: 'Decide which cluster has the data that you want to keep, and stop the nodes of the other. Do not run `holdfast cluster recover` on those. Set their data directories aside, because they may contain acknowledged commands that would otherwise be lost. Then start them with empty data directories and the seeds of the cluster that you keep. If both clusters are meant to exist, correct the seeds, or remove the member whose address the other cluster now uses. After a failed start of the other cluster''s node, the report lasts until you restart the nodes that make it.'
       - alert: HoldfastRecoveryUnfinished
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="recovery-unfinished"})'
         for: 15s

@@ -142,7 +142,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 `holdfast cluster recover` on those. Set their data directories aside, because they may contain \
                 acknowledged commands that would otherwise be lost. Then start them with empty data directories and \
                 the seeds of the cluster that you keep. If both clusters are meant to exist, correct the seeds, or \
-                remove the member whose address the other cluster now uses.
+                remove the member whose address the other cluster now uses. After a failed start of the other cluster's \
+                node, the report lasts until you restart the nodes that make it.
                 """
             )
         case .recoveryUnfinished:
