@@ -32,6 +32,9 @@ import Testing
         func roles(_ ids: String...) -> Int { Set(ids.map { Role(of: add(to: $0)) }).count }
         #expect(roles("calls:@acme", "calls:@acme:day", "calls:@acme:month", "bytes:@acme") == 4)
         #expect(roles("calls:@acme:day:1", "calls:@other:day:2") == 1 && roles("order:17", "order:18") == 1)
+        #expect(roles("api_calls:@acme", "api_tokens:@acme", "api-calls-1", "api-tokens-1", "api/1/a", "api/1/b") == 6)
+        #expect(roles("job-0e7c51d2-beef-4cab-face-52d1c0e7c51d", "job-9b1f0a77-12a4-4d01-8c3e-7f6b0a779b1f") == 1)
+        #expect(roles("mail:ann@example.com", "mail:bob@example.org") == 1)
     }
 
     @Test func `the retry of a part of a batch keeps the batch's role`() {

@@ -63,6 +63,7 @@ struct ScheduleModel {
     private var task: (until: Duration, isRestart: Bool)?
     private var begun: Fault?
     private var committed: Set<ProxiedCommand> = []
+    private var errors: [ProxiedCommand: Int] = [:]
     private var keysDrawn = 0
     private var hasSentAnything = false
 
@@ -76,6 +77,8 @@ struct ScheduleModel {
     private(set) var surplus: [String: Int] = [:]
     /// By ID, the responses that the callers have really got during each fault.
     private(set) var seen: [String: [Fault: Set<AnswerFault>]] = [:]
+    /// The IDs of the commands that have got 503 although an earlier attempt had committed.
+    private(set) var unavailableAfterCommit: Set<String> = []
 
     init(_ setup: Setup, seed: UInt64) {
         var settings = CrashTestSettings(seed: seed, folder: "")
@@ -93,6 +96,7 @@ struct ScheduleModel {
     }
 
     var roles: [RoleCoverage.Entry] { schedule.roles.entries }
+    var errorsOfOneCommandMax: Int { errors.values.max() ?? 0 }
     var wrongIDs: [String] { surplus.filter { $0.value != 0 }.keys.sorted() }
 
     /// - Returns: false if the run has not ended within an hour.
@@ -218,6 +222,8 @@ struct ScheduleModel {
             return finishCommand(spec, by: index)
         }
         if let cause = schedule.fault { seen[spec.id, default: [:]][cause, default: []].insert(fault) }
+        if schedule.fault == .errors { errors[command, default: 0] += 1 }
+        if fault == .unavailable, committed.contains(command) { unavailableAfterCommit.insert(spec.id) }
         callers[index].isStalled = fault.status == nil
         let pause = fault == .unavailable || schedule.fault?.isLong == true ? Duration.seconds(1) : .milliseconds(100)
         fail(index, isInDoubt: fault != .unavailable, isByProxy: true, pause: pause)

@@ -71,6 +71,29 @@ import Testing
         #expect(model.roles.count == 20 && model.roles.flatMap(\.missed).filter(\.isFirst) == [])
     }
 
+    @Test(arguments: [Model.Bug.ignoresError, .ignoresOnly503, .newKeyAfterError], [1, 2])
+    func `customers whose names are in the IDs meet withhold together`(bug: ScheduleModel.Bug, callsEach: Int) {
+        let calls = (0..<20).flatMap {
+            Array(repeating: [Model.Command(id: "calls:" + name($0), bug: bug)], count: callsEach)
+        }
+        #expect(!run(Model.Setup(callers: [calls]), seed: 1, isCorrect: false).wrongIDs.isEmpty)
+    }
+
+    @Test(arguments: [true, false])
+    func `a command gets 503 after its commit`(hasServer: Bool) {
+        let model = run(Model.Setup(callers: [suite(calls: 6)], hasServer: hasServer, faults: [.errors]), seed: 1)
+        #expect(model.unavailableAfterCommit == Set(Self.ids))
+    }
+
+    @Test(arguments: [1, 3])
+    func `unless the server is killed, two retries outlast the errors`(callers: Int) {
+        for seed in modelSeeds(fixed: 0..<3, new: 10) {
+            let calls = Array(repeating: suite(calls: 6), count: callers)
+            let model = run(Model.Setup(callers: calls, hasServer: seed % 2 == 0, faults: [.errors]), seed: seed)
+            #expect(model.errorsOfOneCommandMax == 2 && model.roles.flatMap(\.missed) == [], "seed \(seed)")
+        }
+    }
+
     @Test func `a test of 30 calls meets all faults`() {
         for seed in modelSeeds(fixed: 0..<4, new: 20) {
             let call = [Model.Command(id: "price", isRead: true), Model.Command(id: "a")]

@@ -120,7 +120,8 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
         (f"--test '{ENDLESS}' --serve 'sleep 600 &' --check false", ["server"], "must stay in the foreground"),
         ("--test 'holdfast counter increment a' --faults withhold,answers", ["coverage"], "ended first"),
         (f"--test '{until_after('kill')}' --faults kill,lag", ["coverage"], "takes three nodes"),
-        (f"--test '{ADD_ONCE}'", [], "passed: test and journals; not tested: killall, withhold,"),
+        # Without a server, one command gets only two of the errors.
+        (f"--test '{ADD_ONCE}'", [], "passed: test and journals; not tested: killall, errors ("),
         (
             f"--test 'for n in $(seq 20); do {ADD_ONCE.replace('once', '$n')}; done' --seconds 19",
             [],

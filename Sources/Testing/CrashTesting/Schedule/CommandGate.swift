@@ -74,7 +74,7 @@ struct CommandGate: Sendable {
         attempt.commands.filter { _, command in
             guard let progress = known[command]?.progress else { return true }
             if strike == .killAfterFirstAttempt { return false }
-            return progress <= (strike.response?.followsCommit == false ? .struck : .forwarded)
+            return progress <= (strike.precedesCommit ? .struck : .forwarded)
         }.keys.sorted()
     }
 

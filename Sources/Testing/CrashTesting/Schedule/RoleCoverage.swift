@@ -16,6 +16,7 @@ struct RoleCoverage: Sendable {
         fileprivate(set) var given: Set<Strike> = []
         fileprivate(set) var obstacles: [Fault: Obstacle] = [:]
         fileprivate var missesInARow = 0
+        fileprivate var errorsInARow = 0
 
         var missed: [Strike] { promised.subtracting(given).sorted() }
     }
@@ -28,6 +29,8 @@ struct RoleCoverage: Sendable {
     static let entriesMax = 1_000
     /// A strike after a commit waits for so many commands that do not commit.
     static let missesMax = 32
+    /// A client that retries twice outlasts `errors`.
+    static let errorsInARowMax = 2
 
     private(set) var entries: [Entry] = []
     /// False once a role has found no room.
@@ -36,6 +39,32 @@ struct RoleCoverage: Sendable {
     private var withholdings = 0
 
     subscript(role: Role) -> Entry? { positions[role].map { entries[$0] } }
+
+    /// The strikes that a role is to meet next.
+    ///
+    /// If IDs have the names of customers, each role may end before a long strike can reach it. So once a family has
+    /// had more such roles than one call has commands, its next role first takes the long strikes that all others have
+    /// missed.
+    func wanted(by role: Role) -> Set<Strike> {
+        guard let position = positions[role], case let entry = entries[position], !entry.wanted.isEmpty else {
+            return []
+        }
+        let relatives = entries[..<position].filter { $0.role.isRelative(of: role) }
+        let short = relatives.count {
+            !$0.wanted.contains(where: \.isFirst) && !$0.given.contains(where: \.fault.isLong)
+        }
+        guard short > CallDelay.callLength else { return entry.wanted }
+        let owed = entry.wanted.filter { strike in
+            strike.fault.isLong && relatives.allSatisfy { $0.missed.contains(strike) }
+        }
+        return owed.isEmpty ? entry.wanted : owed
+    }
+
+    /// Whether a command of the role is due to pass without another error.
+    func hasHadEnoughErrors(_ role: Role) -> Bool { self[role]?.errorsInARow ?? 0 >= Self.errorsInARowMax }
+
+    /// A command of the role has got its final response.
+    mutating func noteResponse(of role: Role) { change(role) { $0.errorsInARow = 0 } }
 
     /// Does nothing if the role is known.
     mutating func add(_ role: Role, faults: [Fault]) {
@@ -69,6 +98,9 @@ struct RoleCoverage: Sendable {
                 entry.wanted.remove(strike)
                 entry.missesInARow = 0
             }
+        }
+        for role in Set(hits.filter { $0.strike.fault == .errors }.map(\.role)) {
+            change(role) { $0.errorsInARow += 1 }
         }
         guard isNewWithholding else { return }
         withholdings += 1

@@ -6,6 +6,8 @@
 enum Strike: CaseIterable, Comparable, Sendable {
     case killBeforeCommit, unavailable, unknownBeforeCommit, brokenBeforeCommit
     case killAfterCommit, unknownAfterCommit, brokenAfterCommit
+    /// Aimed at the retry of a command that has committed, because 503 only says that this attempt had no effect.
+    case unavailableAfterCommit
     case killAfterResponse
     case withheldUnavailable
     /// `killAfterCommit` usually strikes a retry, and a service may treat a call's first attempt differently.
@@ -19,7 +21,8 @@ enum Strike: CaseIterable, Comparable, Sendable {
     var fault: Fault {
         switch self {
         case .killBeforeCommit, .killAfterCommit, .killAfterResponse, .killAfterFirstAttempt: .workload
-        case .unavailable, .unknownBeforeCommit, .brokenBeforeCommit, .unknownAfterCommit, .brokenAfterCommit: .errors
+        case .unavailable, .unknownBeforeCommit, .brokenBeforeCommit: .errors
+        case .unknownAfterCommit, .brokenAfterCommit, .unavailableAfterCommit: .errors
         case .withheldUnavailable, .withheldAfterCommit, .withheldBeforeCommit: .withhold
         case .doubt: .doubt
         }
@@ -28,7 +31,7 @@ enum Strike: CaseIterable, Comparable, Sendable {
     /// Nil if the caller gets the node's response.
     var response: AnswerFault? {
         switch self {
-        case .unavailable, .withheldUnavailable: .unavailable
+        case .unavailable, .unavailableAfterCommit, .withheldUnavailable: .unavailable
         case .unknownBeforeCommit, .withheldBeforeCommit: .unknownBeforeCommit
         case .unknownAfterCommit, .withheldAfterCommit, .doubt: .unknownAfterCommit
         case .killBeforeCommit, .brokenBeforeCommit: .brokenBeforeCommit
@@ -37,11 +40,14 @@ enum Strike: CaseIterable, Comparable, Sendable {
         }
     }
 
+    /// Whether it needs a command that no attempt has committed.
+    var precedesCommit: Bool { response?.followsCommit == false && self != .unavailableAfterCommit }
+
     /// Whether it comes before any other fault. None of these uses up a command.
     var isFirst: Bool { self < .killAfterResponse }
 
     /// Whether the verdict names a role that has missed it.
-    var isPromised: Bool { self != .killAfterFirstAttempt }
+    var isPromised: Bool { self != .killAfterFirstAttempt && self != .unavailableAfterCommit }
 
     var text: String {
         switch self {

@@ -194,6 +194,7 @@ struct TestSchedule: Sendable {
         if attempt.role == nil, acknowledged.isEmpty, delay.isCounting { readFailedAt = now }
         if gate.end(ticket, acknowledged: acknowledged, isByFault: episode != nil) {
             delay.noteResponse()
+            if let role = attempt.role { roles.noteResponse(of: role) }
             if attempt.role.flatMap({ roles[$0] })?.given.contains(.killAfterCommit) != true { mayChangeKeys = true }
             quietSince = now
         }
@@ -253,13 +254,16 @@ struct TestSchedule: Sendable {
 
     /// The strikes that this attempt could take for its role, the most urgent first.
     private func needs(of attempt: CommandGate.Attempt) -> [Strike] {
-        wanted(by: attempt).filter { strike in
+        // Only a test whose server is killed must be able to retry for long, so that one command can take all errors.
+        let sparesErrors = !plan.faultsOfRoles.contains(.workload) && attempt.role.map(roles.hasHadEnoughErrors) == true
+        return wanted(by: attempt).filter { strike in
             !gate.targets(of: strike, in: attempt).isEmpty && !(strike == .killAfterFirstAttempt && isRetryAfterKill)
+                && !(strike.fault == .errors && sparesErrors)
         }
     }
 
     private func wanted(by attempt: CommandGate.Attempt) -> [Strike] {
-        let strikes = plan.allowed(of: attempt.role.flatMap { roles[$0] }?.wanted ?? [])
+        let strikes = plan.allowed(of: attempt.role.map(roles.wanted) ?? [])
         return test == .running ? strikes : strikes.filter(\.fault.isQuick)
     }
 
