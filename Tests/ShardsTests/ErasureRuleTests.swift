@@ -20,13 +20,13 @@ import Testing
 
         init(
             _ name: String, time: Int64? = nil, sharedUntil: Int64? = nil, own: (UInt64, UInt64, Int64?)? = nil,
-            tagErasedAt: Int64? = nil, isRelated: Bool = true, others: [Range<Int64>] = [],
+            tagErasedAt: Int64? = nil, isRelated: Bool = true, others: [Range<Int64>] = [], copyBegan: Int64 = .min,
             write: (time: Int64, revision: UInt64, index: UInt64), _ verdict: ErasureVerdict
         ) {
             (testDescription, self.time, self.write, self.verdict) = (name, time, write, verdict)
             origin = ListOrigin(
                 isRelated: isRelated, sharedUntil: sharedUntil.map { WallTime(milliseconds: $0) }, lifetime: 80..<300,
-                otherLifetimes: others)
+                otherLifetimes: others, copyBegan: copyBegan)
             ownOfTag = tagErasedAt.map {
                 ErasureFacts(revision: TagErasure.revision(at: WallTime(milliseconds: $0)), index: nil, time: nil)
             }
@@ -62,6 +62,12 @@ import Testing
         Row("the copy's cluster had stopped", time: 100, others: [.min..<80], write: (60, 4, 40), .covered),
         Row("both clusters had run together", time: 100, others: [.min..<81], write: (60, 4, 40), .leftBehind),
         Row("the copy's cluster ran later", time: 100, others: [.min..<101], write: (60, 4, 40), .leftBehind),
+        Row("the copy has never run", time: 100, others: [90..<90], copyBegan: 90, write: (60, 4, 40), .covered),
+        Row(
+            "the copy ran beside its source", time: 100, others: [90..<91], copyBegan: 90, write: (60, 4, 40),
+            .leftBehind),
+        Row("the copy began later", time: 100, others: [400..<400], copyBegan: 400, write: (60, 4, 40), .leftBehind),
+        Row("no time, the copy began later", sharedUntil: 200, copyBegan: 400, write: (60, 4, 40), .leftBehind),
         Row("a third cluster ran meanwhile", time: 100, others: [90..<110], write: (60, 4, 40), .leftBehind),
         Row("a third cluster began later", time: 100, others: [300..<400], write: (60, 4, 40), .covered),
         Row("taken over", time: 100, own: (0, 9, 100), others: [.min..<200], write: (150, 1, 10), .unaffected),

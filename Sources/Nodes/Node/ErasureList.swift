@@ -173,7 +173,7 @@ package struct ErasureList: Codable, Sendable {
         return ListOrigin(
             isRelated: related.contains { $0.cluster == cluster },
             sharedUntil: restored.map { WallTime(milliseconds: $0.time) }, lifetime: lifetime,
-            otherLifetimes: [.min..<lastSeen] + thirdParties.map(\.lifetime))
+            otherLifetimes: [copy.began..<lastSeen] + thirdParties.map(\.lifetime), copyBegan: copy.began)
     }
 }
 
@@ -184,6 +184,8 @@ package struct CopyOrigin: Sendable {
     fileprivate var lineage: Set<String>
     /// The latest time at which it is known to have run, in milliseconds since 1970.
     fileprivate var lastSeen: Int64
+    /// The time of the restore or import that has made it, if any. It is never after `lastSeen`.
+    fileprivate var began = Int64.min
 
     /// - Parameter copiedUntil: when the copy was taken; nil if it does not tell.
     package init(cluster: UniqueID, copiedUntil: WallTime?, acts: [OperatorAct] = []) {
@@ -196,6 +198,7 @@ package struct CopyOrigin: Sendable {
     /// Takes note of a record in the copy's audit log.
     package mutating func add(_ act: OperatorAct) {
         guard act.beginsCluster else { return }
+        began = max(began, act.time)
         lastSeen = max(lastSeen, act.time)
         if let ancestor = act.ancestor { lineage.insert(ancestor.cluster) }
     }

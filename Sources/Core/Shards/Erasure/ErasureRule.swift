@@ -70,15 +70,20 @@ package struct ListOrigin: Hashable, Sendable {
     package var sharedUntil: WallTime?
     /// When the list's cluster is known to have run, in milliseconds since 1970.
     package var lifetime: Range<Int64>
-    /// The same for the other related clusters. That of the copy's cluster has no beginning, because a cluster that
-    /// begins without an erasure has left it behind too. Empty if the list is from the copy's own cluster.
+    /// The same for the other related clusters. Empty if the list is from the copy's own cluster.
     package var otherLifetimes: [Range<Int64>]
+    /// When a restore or an import has made the copy's cluster, unless that is the list's. It may never have run.
+    package var copyBegan: Int64
 
-    package init(isRelated: Bool, sharedUntil: WallTime?, lifetime: Range<Int64>, otherLifetimes: [Range<Int64>]) {
+    package init(
+        isRelated: Bool, sharedUntil: WallTime?, lifetime: Range<Int64>, otherLifetimes: [Range<Int64>],
+        copyBegan: Int64 = .min
+    ) {
         self.isRelated = isRelated
         self.sharedUntil = sharedUntil
         self.lifetime = lifetime
         self.otherLifetimes = otherLifetimes
+        self.copyBegan = copyBegan
     }
 }
 
@@ -107,11 +112,15 @@ package struct ListedErasure: Hashable, Sendable {
     }
 
     /// Two clusters that have run together may still have done so at the erasure, because a lifetime ends with the last
-    /// backup or list, not with the cluster.
+    /// backup or list, not with the cluster. A cluster that begins without an erasure has left it behind too.
     private var isLeftBehind: Bool {
-        origin.otherLifetimes.contains { other in
-            other.overlaps(origin.lifetime) || facts.time.map { other.contains($0.milliseconds) } == true
-        }
+        wasPossiblyMade(in: .min..<origin.copyBegan)
+            || origin.otherLifetimes.contains { $0.overlaps(origin.lifetime) || wasPossiblyMade(in: $0) }
+    }
+
+    /// An erasure without a time may have been made whenever its cluster ran.
+    private func wasPossiblyMade(in period: Range<Int64>) -> Bool {
+        facts.time.map { period.contains($0.milliseconds) } ?? period.overlaps(origin.lifetime)
     }
 
     /// Whether the write came before the erasure. Times decide that if the erasure has one. Otherwise revisions do, but
