@@ -173,7 +173,7 @@ private struct ModelRun {
         // An erasure that is on its way may or may not show.
         let known = counts.keys.filter { erased[$0] != false }.sorted()
         func expected(_ noted: Noted) -> [Int] { known.map { erased[$0] == true ? 0 : noted.counts[$0] ?? 0 } }
-        let context = "seed \(seed), \(early.time.text) to \(late.time.text), \(status)"
+        let context = "seed \(seed), \(early.time.text) to \(late.time.text), \(status), \(try await test.objects())"
 
         do {
             let restored = try await test.restored(known, until: late.time)

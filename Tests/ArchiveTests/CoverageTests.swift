@@ -43,4 +43,44 @@ import Testing
         }
         #expect(counts.count == 2)
     }
+
+    /// Adds a history with one snapshot, and a round at each of these times.
+    private func addHistory(begun: UInt64, readings: [UInt64], to contents: inout Contents) {
+        let history = begun * 1_000_000_000
+        contents.snapshots[SnapshotName(history: history, id: history, round: 0, from: time(begun), parts: 0)] = 1
+        for (round, now) in zip(UInt64(1)..., readings.map(time)) {
+            contents.log[LogName(history: history, firstRound: round, lastRound: round, time: now, through: now)] = 1
+        }
+    }
+
+    @Test func `status leaves out the times that a wrong clock has jumped over`() {
+        var contents = Contents()
+        addHistory(begun: 1_000, readings: [1_010, 1_020, 9_030], to: &contents)
+        // The clock is corrected, and is then ahead again.
+        addHistory(begun: 9_040, readings: [9_050, 1_060, 9_070], to: &contents)
+        #expect(Coverage(contents).moments == [time(1_000)...time(1_020), time(9_040)...time(9_070)])
+    }
+
+    @Test func `status keeps the times before a clock that was behind, and those of an idle cluster`() {
+        for readings in [[9_050, 60, 9_070], [9_050, 8_900, 9_070], [9_050, 9_070]] as [[UInt64]] {
+            var contents = Contents()
+            addHistory(begun: 1_000, readings: [1_010, 8_890, 8_910, 9_030], to: &contents)
+            addHistory(begun: 9_040, readings: readings, to: &contents)
+            #expect(Coverage(contents).moments.first == time(1_000)...time(9_030))
+        }
+    }
+
+    @Test func `a part that pruning has left behind is no damage`() throws {
+        let history: UInt64 = 100_000_000_000
+        var contents = Contents()
+        contents.parts[PartName(history: history, snapshot: history, number: 0)] = 1
+        contents.starts[StartName(history: history, snapshot: history + 4)] = 1
+        contents.snapshots[SnapshotName(history: history, id: history + 4, round: 4, from: time(145), parts: 0)] = 1
+        contents.log[LogName(history: history, firstRound: 4, lastRound: 5, time: time(150), through: time(150))] = 1
+        // Leaving out a name also indexes the parts.
+        let coverage = Coverage(contents.without(["no piece"]))
+        #expect(coverage.histories.flatMap(coverage.problems) == [])
+        let refusal = #expect(throws: NoPlan.self) { try coverage.plan(until: time(120)) }
+        guard case .tooEarly(next: time(145))? = refusal else { return #expect(Bool(false), "\(refusal as Any)") }
+    }
 }

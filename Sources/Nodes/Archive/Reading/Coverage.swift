@@ -156,7 +156,8 @@ struct Coverage: Sendable {
             let next = complete.dropFirst(offset + 1).first?.times.begun
             var ranges: [ClosedRange<WallTime>] = []
             for plan in plans(in: history).reversed() where plan.isCertain {
-                let (from, through) = (plan.snapshot.from, min(plan.through, next ?? plan.through))
+                let limits = [next, Timeline.lastBeforeJump(in: plan, of: complete)].compactMap { $0 }
+                let (from, through) = (plan.snapshot.from, limits.reduce(plan.through, min))
                 guard from <= through, through > .zero else { continue }
                 let overlapped = ranges.last?.overlaps(from...through) == true ? ranges.popLast() : nil
                 ranges.append(min(from, overlapped?.lowerBound ?? from)...max(through, overlapped?.upperBound ?? .zero))
@@ -177,10 +178,13 @@ struct Coverage: Sendable {
         }
         for (offset, history) in (likely + unlikely).enumerated() {
             for var plan in plans(in: history) where plan.snapshot.from.isWithin(until: until) {
+                // Parts without a marker that precede the history's start are left over from pruning, like their log.
+                let isPruned = !plan.isCertain && plan.snapshot.id < (history.first?.id ?? 0)
                 if let reason = unusable[plan.snapshot] {
-                    if case .damaged(let problem, _) = reason { note(problem, intactThrough: .zero) }
+                    if case .damaged(let problem, _) = reason, !isPruned { note(problem, intactThrough: .zero) }
                     if case .tooEarly(let next) = reason { nextMoments.append(next) }
                 } else if let hole = plan.hole, until.map({ $0 > plan.through }) ?? true {
+                    if isPruned { continue }
                     note(unreadable[history.id]?[hole] ?? history.missingPiece(hole), intactThrough: plan.through)
                 } else {
                     plan.avoidedDamage = damage?.problem ?? (plan.isCertain ? nil : problems(of: history).first)

@@ -59,6 +59,23 @@ struct Timeline: Sendable {
             ?? (moment > own.through ? all.last?.times.through : nil)
     }
 
+    /// Whether a gap between two readings of the clock counts as a jump. This is an estimate: it does if it is at least
+    /// half of the later step back.
+    static func isJump(_ gap: Span, beforeStepBack step: Span) -> Bool { gap.milliseconds >= step.milliseconds / 2 }
+
+    /// The last reading before a jump of the clock, if the clock was later set back to a time that it had jumped over.
+    /// The plan cannot restore those times, even if the clock is ahead again.
+    static func lastBeforeJump(in plan: RestorePlan, of all: [History]) -> WallTime? {
+        guard let setTo = setBack(after: plan, in: all, around: .zero) else { return nil }
+        let own = plan.history.times
+        let rounds = plan.snapshot.round..<max(plan.snapshot.round, plan.hole ?? .max)
+        let times = [plan.snapshot.from] + own.readings.filter { rounds.contains($0.round) }.map(\.time)
+        return zip(times, times.dropFirst()).first { before, after in
+            before > .zero && before <= setTo && setTo < after
+                && isJump(after - before, beforeStepBack: own.peak - setTo)
+        }?.0
+    }
+
     /// Whether a reader at this reading is well past a moment, and the clock is not set back in the unread pieces.
     static func hasLeft(_ moment: WallTime, at reading: WallTime?, before unread: ArraySlice<LogName>) -> Bool {
         guard let reading, reading > moment.adding(margin) else { return false }
@@ -96,11 +113,10 @@ extension Timeline {
             /// The closest readings and records on both sides of the moment.
             var before, after: WallTime?
 
-            /// Whether the clock ran past the moment instead of jumping over it. This is an estimate: a gap between its
-            /// readings counts as a jump if it is at least half of the later step back.
+            /// Whether the clock ran past the moment instead of jumping over it.
             func isSteady(beforeStepBack step: Span) -> Bool {
                 guard let before, let after else { return false }
-                return (after - before).milliseconds < step.milliseconds / 2
+                return !isJump(after - before, beforeStepBack: step)
             }
         }
 
