@@ -1,4 +1,7 @@
+import HoldfastClient
+import HoldfastEntities
 import HoldfastJSON
+import HoldfastProtocol
 import TestSupport
 import Testing
 
@@ -155,6 +158,19 @@ import Testing
                 #expect(try await increment(5, ["If-Match: \"0\""], at: address).status == 412)
             }
         }
+    }
+
+    @Test func `a read that fails for now does not decide whether an entity has events`() async throws {
+        let overloaded = Failure(.overloaded, "too many reads")
+        await #expect(throws: Failure.self) {
+            try await RevisionCondition.revisionWithoutEvents(current: { throw overloaded }, readEvent: { _ in })
+        }
+        func revision(after failure: Failure) async throws -> UInt64 {
+            try await RevisionCondition.revisionWithoutEvents(current: { 7 }, readEvent: { _ in throw failure })
+        }
+        await #expect(throws: Failure.self) { try await revision(after: overloaded) }
+        #expect(try await revision(after: Failure(.erased, "erased")) == 7)
+        #expect(try await revision(after: .trimmed(through: 7)) == 0)
     }
 
     @Test func `a command takes a list of revisions, in which weak tags never match`() async throws {

@@ -65,16 +65,30 @@ enum RevisionCondition {
             let current = try await Self.currentRevision(request)
             return revisions.last { $0 <= current } ?? revisions[0]
         case .withoutEvents:
-            // A state that cannot be read does not keep the command from its own answer.
-            guard let current = try? await Self.currentRevision(request), current > 0 else { return 0 }
-            // An erasure takes a revision, but leaves no event.
-            do {
-                _ = try await request.events(after: current - 1, from: .zero, limit: 1, .linearizable, checksEnd: false)
-                return 0
-            } catch {
-                return (error as? Failure)?.code == .erased ? current : 0
+            return try await Self.revisionWithoutEvents {
+                try await Self.currentRevision(request)
+            } readEvent: {
+                _ = try await request.events(after: $0 - 1, from: .zero, limit: 1, .linearizable, checksEnd: false)
             }
         }
+    }
+
+    /// The revision of the entity's erasure if it has had no event since, or else zero. An erasure takes a revision,
+    /// but leaves no event.
+    /// - Throws: a temporary failure of either read, because zero would then give an erased entity a false 412. After
+    ///   any other failure, the command gets its own response.
+    static func revisionWithoutEvents(
+        current: () async throws -> UInt64, readEvent: (UInt64) async throws -> Void
+    ) async throws -> UInt64 {
+        var revision: UInt64 = 0
+        do {
+            revision = try await current()
+            if revision > 0 { try await readEvent(revision) }
+        } catch let failure as Failure {
+            if failure.isTemporary { throw failure }
+            if failure.code == .erased { return revision }
+        } catch {}
+        return 0
     }
 
     private static func currentRevision(_ request: APIRequest) async throws -> UInt64 {
