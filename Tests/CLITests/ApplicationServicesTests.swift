@@ -33,6 +33,11 @@ import Testing
         func run() async throws { throw Trouble() }
     }
 
+    private struct Job: Service {
+        let body: @Sendable () async throws -> Void
+        func run() async throws { try await body() }
+    }
+
     private final class Mutexed: Sendable {
         private let values = Mutex<[Int64]>([])
         func append(_ value: Int64) { values.withLock { $0.append(value) } }
@@ -102,6 +107,25 @@ import Testing
             Task { await group.triggerGracefulShutdown() }
             return [Stubborn()]
         }
+    }
+
+    @Test func `a service may return while another one is being stopped`() async throws {
+        let steps = Mutexed()
+        try await run { _, group in
+            let early = Job {
+                while steps.all.isEmpty { try await Task.sleep(for: .milliseconds(10)) }
+                steps.append(2)
+            }
+            let slow = Job {
+                await group.triggerGracefulShutdown()
+                try await gracefulShutdown()
+                steps.append(1)
+                repeat { try await Task.sleep(for: .milliseconds(100)) } while steps.all.count < 2
+                steps.append(3)
+            }
+            return [early, slow]
+        }
+        #expect(steps.all == [1, 2, 3])
     }
 
     @Test func `a service that fails stops the node, with its error`() async throws {

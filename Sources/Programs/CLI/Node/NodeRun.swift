@@ -99,10 +99,7 @@ struct NodeRun: Sendable {
         let application = ApplicationServices(node: node, services: self.services, logger: logger)
         var services: [ServiceGroupConfiguration.ServiceConfiguration] = [
             .init(service: node, successTerminationBehavior: .gracefullyShutdownGroup),
-            .init(
-                service: Registration(run: self, node: node, gateway: gateway, application: application),
-                successTerminationBehavior: .ignore,
-                failureTerminationBehavior: .gracefullyShutdownGroup),
+            .mayFinishEarly(Registration(run: self, node: node, gateway: gateway, application: application)),
         ]
         // Added after the node, so that it ends first.
         if let gateway {
@@ -239,13 +236,7 @@ struct ApplicationServices: Service {
     }
 
     private func run(_ services: [any Service]) async throws {
-        var configuration = ServiceGroupConfiguration(
-            services: services.map {
-                .init(
-                    service: $0, successTerminationBehavior: .ignore,
-                    failureTerminationBehavior: .gracefullyShutdownGroup)
-            },
-            logger: .silent)
+        var configuration = ServiceGroupConfiguration(services: services.map { .mayFinishEarly($0) }, logger: .silent)
         configuration.maximumGracefulShutdownDuration = Self.stopMax
         do {
             try await ServiceGroup(configuration: configuration).run()
@@ -262,5 +253,25 @@ struct ApplicationServices: Service {
             try? await Task.sleep(for: Self.stopMax + .seconds(1))
             node.handOver()
         }
+    }
+}
+
+extension ServiceGroupConfiguration.ServiceConfiguration {
+    /// Configures a service that may return at any time, and whose error stops the group.
+    fileprivate static func mayFinishEarly(_ service: any Service) -> Self {
+        Self(
+            service: AwaitingShutdown(service: service), successTerminationBehavior: .ignore,
+            failureTerminationBehavior: .gracefullyShutdownGroup)
+    }
+}
+
+/// Waits for its turn in the shutdown after the service has returned. A group fails, and cancels all its services, if
+/// one of them returns while another is being stopped.
+private struct AwaitingShutdown: Service {
+    let service: any Service
+
+    func run() async throws {
+        try await service.run()
+        try? await gracefulShutdown()
     }
 }
