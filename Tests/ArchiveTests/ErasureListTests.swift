@@ -95,14 +95,17 @@ import Testing
             try await test.archiver().round()
             // The new cluster must not take the erasure over, not even in the shards that lack the entity.
             let (folder, report) = try await test.restore(try await test.backUp(), with: file)
-            #expect(report.erased == 0 && report.notErased?.map(\.id) == [id])
+            #expect(report.erased == 0 && report.notErased?.map(\.id) == [id] && report.notes == nil)
             #expect(try await test.archive.erase(file).kept?.map(\.id) == [id])
 
             try await test.goOn(with: folder)
             if isWanted { try await test.wallets[id].erase() }
+            // With a new file, nothing may ask for the old one, which would repeat an erasure that was undone.
             let erased = try await test.archive.erase(try await test.node.erasures())
-            #expect(erased.kept == nil && erased.removed?.map(\.id) == (isWanted ? [id] : nil))
+            #expect(erased.kept == nil && erased.removed?.map(\.id) == (isWanted ? [id] : nil) && erased.notes == nil)
             #expect(try await test.restored([id]) == [isWanted ? 0 : 1])
+            let later = try await test.restore(monday).report
+            #expect(later.removed?.map(\.id) == (isWanted ? [id] : nil) && later.notes == nil)
         }
     }
 
@@ -123,22 +126,21 @@ import Testing
         }
     }
 
-    @Test func `an imported cluster's erasures cover the copies of the exported one`() async throws {
+    @Test func `an imported cluster's erasures cover the copies of all clusters that it continues`() async throws {
         try await ArchivedNode.run { test in
             try await test.add(to: "a")
-            let (backup, export) = (try await test.backUp(), test.folder + "/export")
-            var text: [UInt8] = []
-            let source = try BackupSource(backup)
-            _ = try Exporter.write(source.reader) { text += $0 }
-            source.reader.close()
-            try Data(text).write(to: URL(filePath: export))
-            var (lines, importer) = (try LineSource(path: export), Importer(name: "export"))
-            defer { lines.end() }
-            try importer.write(&lines, to: test.folder + "/imported") { _ in }
-            try await test.goOn(with: test.folder + "/imported")
+            var backups = [try await test.backUp()]
+            for imports in [false, true, true] {
+                let last = try #require(backups.last)
+                try await test.goOn(
+                    with: imports ? try test.importExport(of: last) : try await test.restore(last).folder)
+                backups.append(try await test.backUp())
+            }
             try await test.wallets["a"].erase()
-            let report = try await test.restore(backup).report
-            #expect(report.removed?.map(\.id) == ["a"] && report.notes == nil)
+            for backup in backups {
+                let report = try await test.restore(backup).report
+                #expect(report.removed?.map(\.id) == ["a"] && report.notes == nil)
+            }
         }
     }
 
@@ -215,7 +217,9 @@ import Testing
             let own = try await test.backUp()
             let next = try await test.restore(backup)
             try await test.goOn(with: next.folder)
-            let reports = [next.report, try await test.restore(backup).report, try test.restoreWithoutList(own).report]
+            var reports = [next.report, try await test.restore(backup).report, try test.restoreWithoutList(own).report]
+            try await test.goOn(with: try test.importExport(of: own))
+            reports.append(try await test.restore(backup).report)
             for report in reports {
                 #expect(report.notes?.first?.contains("could not take over some erasures of wallet") == true)
             }
@@ -325,6 +329,21 @@ extension ArchivedNode {
         let cluster = try await Cluster.connect(to: [node.address])
         try await Backups.take(of: cluster, to: target)
         await cluster.close()
+        return target
+    }
+
+    /// Exports a backup, and imports that export.
+    /// - Returns: the new data directory.
+    func importExport(of backup: String) throws -> String {
+        let target = folder + "/" + UUID().uuidString
+        var text: [UInt8] = []
+        let source = try BackupSource(backup)
+        defer { source.reader.close() }
+        _ = try Exporter.write(source.reader) { text += $0 }
+        try Data(text).write(to: URL(filePath: target + ".jsonl"))
+        var (lines, importer) = (try LineSource(path: target + ".jsonl"), Importer(name: "export"))
+        defer { lines.end() }
+        try importer.write(&lines, to: target) { _ in }
         return target
     }
 

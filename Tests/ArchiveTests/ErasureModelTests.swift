@@ -20,6 +20,8 @@ import Testing
         case undoneErasure
         /// Another cluster erases customers, and the nightly job saves its list into the file.
         case stagingCopy, unrelatedCluster
+        /// The cluster is sometimes replaced by an import of its export. This must cause no warning.
+        case imports
         /// The lists have what these releases have saved.
         case listsOf090, listsOf0100
     }
@@ -40,6 +42,7 @@ import Testing
         Case(seed: 5, retained: 5, hazards: [.forgottenList, .undoneErasure]),
         Case(seed: 2, hazards: [.stagingCopy]), Case(seed: 4, hazards: [.unrelatedCluster]),
         Case(seed: 6, hazards: [.listsOf090]), Case(seed: 7, hazards: [.listsOf0100]),
+        Case(seed: 8, keepsFile: false, hazards: [.imports]),
     ]
 
     /// Each new seed repeats one of the cases.
@@ -125,7 +128,7 @@ private struct Life {
         if !hasRival, Set(run.hazards).isDisjoint(with: [.listsOf090, .listsOf0100]) {
             #expect(removed == erasedSince, context)
         }
-        if run.hazards.isEmpty { #expect(kept.isEmpty && notes == nil, context) }
+        if run.hazards.allSatisfy({ $0 == .imports }) { #expect(kept.isEmpty && notes == nil, context) }
         var left = copy
         for id in removed { left.wallets[id] = nil }
         return left
@@ -200,6 +203,10 @@ private struct Life {
         if run.hazards.contains(.forgottenList), Bool.random(using: &random) {
             live = backup.copy
             folder = try test.restoreWithoutList(backup.path, shards: shards).folder
+        } else if run.hazards.contains(.imports), Bool.random(using: &random) {
+            restored = step
+            return try await test.goOn(
+                with: try test.importExport(of: try await test.backUp()), retaining: run.retained)
         } else {
             let plan = try await test.restore(backup.path, with: file, shards: shards, isDryRun: true).report
             let report: RestoreReport

@@ -204,7 +204,7 @@ package struct CopyOrigin: Sendable {
     }
 }
 
-/// Every restore keeps the audit log, so lists take their cluster's past from it.
+/// Restores and imports keep these audit records, so lists take their cluster's past from them.
 extension OperatorAct {
     private static let restoreAction = "restore"
     private static let restorePrefix = "a backup of cluster "
@@ -226,6 +226,9 @@ extension OperatorAct {
     package static func loss(ofErasuresOf kind: String) -> OperatorAct {
         OperatorAct(source: localSource, action: lossAction, subject: kind)
     }
+
+    /// Whether a list of erasures depends on this record.
+    package var isOfLineage: Bool { beginsCluster || action == Self.lossAction }
 
     fileprivate var beginsCluster: Bool { action == Self.restoreAction || action == Self.importAction }
 

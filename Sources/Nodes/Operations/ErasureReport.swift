@@ -18,15 +18,16 @@ extension RestoreReport {
     /// For every later use of that cluster's lists and backups.
     package static func note(earlierLossOf what: String) -> String {
         "An earlier restore could not take over some erasures of \(what), so later lists may lack them. Apply the file "
-            + "that was passed to that restore too, unless your list was saved into it."
+            + "that was passed to that restore too, unless your list was saved into it. Try it with --dry-run if you have "
+            + "undone one of its erasures."
     }
 
     /// For a list that has the erasures of these unrelated clusters; nil for none.
     package static func note(unrelated clusters: [String]) -> String? {
         guard !clusters.isEmpty else { return nil }
         return "The list's erasures from cluster \(Problem.list(clusters)) remove nothing, because the list shows no "
-            + "history in common with this data. If release 0.9 or earlier has saved it, save it again. An import can "
-            + "hide a common history, so repeat its erasures in a restore of this data."
+            + "history in common with this data. If release 0.9 or earlier has saved it, save it again. If release "
+            + "0.10 or earlier has exported or imported that cluster, repeat its erasures in a restore of this data."
     }
 
     /// Says until when the result includes erasures.

@@ -3,6 +3,7 @@ import HoldfastDirectory
 internal import HoldfastEngine
 import HoldfastJSON
 package import HoldfastJournal
+import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
@@ -36,6 +37,7 @@ package enum Exporter {
         let shards = try reader.shards().filter { $0.group != .directory }
         let hasRetained = shards.contains { $0.firstIndex > LogIndex(1) && $0.firstIndex <= $0.checkpointIndex }
         let hasTimes = try shards.contains { try $0.firstIndex > LogIndex(1) && reader.hasErasureTimes($0.group) }
+        let lineage = directory.acts.filter(\.isOfLineage)
         try write(
             ExportLine.Header(
                 format: hasTimes ? 4 : directory.kinds.contains(where: \.isTagged) ? 3 : hasRetained ? 2 : 1,
@@ -46,7 +48,7 @@ package enum Exporter {
                         name: $0.name, shards: $0.shards, replication: $0.replication, formerShards: $0.formerShards,
                         tagged: $0.isTagged ? true : nil)
                 }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects,
-                source: try SourceFacts(of: reader, directory, shards)))
+                source: try SourceFacts(of: reader, directory, shards), lineage: lineage.isEmpty ? nil : lineage))
         var entries = 0
         func writeEntries(of shard: ShardStatus, from first: LogIndex, through last: LogIndex? = nil) throws {
             try reader.forEachBatch(of: shard, from: first, through: last) { read in
@@ -91,6 +93,8 @@ enum ExportLine {
         var pausedEffects: [String]?
         /// Nil from release 0.5 and earlier.
         var source: SourceFacts?
+        /// Nil for a cluster that was never restored or imported, and from release 0.10 and earlier.
+        var lineage: [OperatorAct]?
 
         struct Kind: Codable {
             var name: String
@@ -108,7 +112,7 @@ enum ExportLine {
         }
 
         enum CodingKeys: String, CodingKey {
-            case holdfast, format, cluster, kinds, source
+            case holdfast, format, cluster, kinds, source, lineage
             case exportedAt = "exported_at"
             case pausedEffects = "paused_effects"
         }

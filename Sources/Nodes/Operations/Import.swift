@@ -35,6 +35,8 @@ package struct Importer {
     private var facts = SourceFacts()
     /// The cluster that the export is from; nil if its header does not say.
     private var source: UniqueID?
+    /// The audit records of that cluster on which its lists of erasures depend.
+    private var lineage: [OperatorAct] = []
     private let isPartial: Bool
     /// Far more than the header of the largest cluster needs. Any other file is refused without reading the rest.
     private static let headerBytesMax = 4 << 20
@@ -56,7 +58,7 @@ package struct Importer {
             do {
                 directory = try NewCluster.write(
                     to: file, cluster, kinds: kinds, pausedEffects: summary.pausedEffects ?? [],
-                    acts: [.importing(from: source)])
+                    acts: lineage + [.importing(from: source)])
             } catch let refusal as DirectoryRefusal {
                 throw invalid(lines, refusal.message)
             }
@@ -138,6 +140,7 @@ package struct Importer {
             summary.pausedEffects = header.pausedEffects
             facts = header.source ?? SourceFacts()
             source = UniqueID(header.cluster)
+            lineage = (header.lineage ?? []).filter(\.isOfLineage).suffix(DirectoryState.actsMax)
             return header.kinds.map { kind in
                 defer { first &+= UInt32(clamping: kind.shards) }
                 var record = KindRecord(

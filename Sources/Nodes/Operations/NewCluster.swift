@@ -85,7 +85,7 @@ enum NewCluster {
         for command in commands {
             var events = try state.decide(command)
             if command == commands.last {
-                events += acts.dropLast().map { .acted(act: $0) }
+                events += try acts.dropLast().flatMap { try state.record($0, at: $0.time) }
                 if let beginning = acts.last { events += try state.record(beginning, at: now.milliseconds) }
             }
             let kind: KindRecord? =

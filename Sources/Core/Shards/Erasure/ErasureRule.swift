@@ -113,7 +113,7 @@ package struct ListedErasure: Hashable, Sendable {
 
     /// Two clusters that have run together may still have done so at the erasure, because a lifetime ends with the last
     /// backup or list, not with the cluster. A cluster that begins without an erasure has left it behind too.
-    private var isLeftBehind: Bool {
+    var isLeftBehind: Bool {
         wasPossiblyMade(in: .min..<origin.copyBegan)
             || origin.otherLifetimes.contains { $0.overlaps(origin.lifetime) || wasPossiblyMade(in: $0) }
     }

@@ -250,11 +250,12 @@ package struct LogEraser {
     }
 
     /// False if the copy cannot record some inherited erasures. Hashes with another key cannot be converted without
-    /// their IDs, and a doubted erasure is withheld.
+    /// their IDs, and a doubted erasure is withheld. One that was left behind does not count: the operator repeats it
+    /// unless it was undone on purpose, and later restores must not ask for it then.
     package var keepsAllInherited: Bool {
         let nothing = TagErasure.ofNothing(pepper: .zero).revision
         return inherited.allSatisfy { $0.pepper == pepper || $0.erased.allSatisfy { $0.revision == nothing } }
-            && !doubted.contains(where: \.erasure.origin.isRelated)
+            && !doubted.contains { $0.erasure.origin.isRelated && !$0.erasure.isLeftBehind }
     }
 
     /// Records to append. Without them, a replica would consider erased entries a gap, and its list would be too short.
