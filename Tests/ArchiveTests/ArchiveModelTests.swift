@@ -11,7 +11,8 @@ import Testing
 
 /// The real archiver against a store that loses, expires, alters, delays and refuses objects, with pruning and wrong clocks.
 @Suite(.queued, .endsIfHung) struct ArchiveModelTests {
-    @Test(arguments: modelSeeds(fixed: 1...3, new: 37))
+    /// With the last fixed seed, a fetch leaves entries to a later history that has lost them.
+    @Test(arguments: modelSeeds(fixed: [1, 2, 3, 583_976_702], new: 37))
     func `each restore and fetch equals the model, or is refused as announced`(seed: UInt64) async throws {
         // The node trims whatever is archived, so histories break too.
         try await ArchivedNode.run(retaining: seed % 4 == 0 ? nil : 20) { test in

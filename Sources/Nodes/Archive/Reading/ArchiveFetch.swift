@@ -82,6 +82,7 @@ extension Archive {
                 guard let runs else { break }
                 if exchange(&hasSkipped, with: false) { gaps.skip(to: runs) }
                 for run in try excerpt.add(runs, through: limits) { gaps.add(run) }
+                for run in runs where run.end.index > limits[run.group] ?? run.end.index { gaps.postpone(run.group) }
                 if wasInSnapshot, gaps.damage == nil, let from = history.first?.from, from > .zero {
                     gaps.limitOpenGaps(to: from)
                 }

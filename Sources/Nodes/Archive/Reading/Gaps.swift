@@ -39,6 +39,9 @@ struct Gaps {
     private var ends: [GroupID: LogPlace] = [:]
     /// All that was answered before this time is read, or in `found`.
     private var completeThrough: WallTime?
+    /// The same for the shards whose entries are left to a later history, until a round has passed without that.
+    private var postponed: [GroupID: WallTime?] = [:]
+    private var postponedInRound: Set<GroupID> = []
     private var found: [Gap] = []
     /// The positions in `found` of the gaps that no record has followed yet.
     private var open: [GroupID: [Int]] = [:]
@@ -52,13 +55,22 @@ struct Gaps {
         for run in runs where run.start.index > (ends[run.group]?.index ?? .zero) { ends[run.group] = run.start }
     }
 
+    /// Notes that a group's next entries are not taken, because a later history should have them. If that one is
+    /// damaged, they are missing from this point on, however far the other shards are read.
+    mutating func postpone(_ group: GroupID) {
+        guard group != .directory else { return }
+        if !postponed.keys.contains(group) { postponed.updateValue(completeThrough, forKey: group) }
+        postponedInRound.insert(group)
+    }
+
     mutating func add(_ run: Run) {
         guard run.group != .directory, let shard = ShardID(run.name) else { return }
         shardCounts[shard.kind] = max(shardCounts[shard.kind] ?? 0, shard.number + 1)
         let end = ends[run.group] ?? LogPlace()
         if run.start.index > end.index {
             open[run.group, default: []].append(found.count)
-            found.append(Gap(shard: (shard, end.index.next...run.start.index), from: completeThrough, damage: damage))
+            let from = postponed[run.group] ?? completeThrough
+            found.append(Gap(shard: (shard, end.index.next...run.start.index), from: from, damage: damage))
         } else if run.start.index == end.index, run.start.checksum != end.checksum {
             forks.append((shard, end.index))
         }
@@ -85,6 +97,8 @@ struct Gaps {
     /// - Parameter time: the newest moment so far; nil if a wrong clock has named it.
     mutating func endRound(at time: WallTime?, hasRecordsAhead: Bool) {
         damage = nil
+        let still = exchange(&postponedInRound, with: [])
+        postponed = postponed.filter { still.contains($0.key) }
         guard let time, time != completeThrough else { return }
         limitOpenGaps(to: time)
         for var gap in exchange(&recorded, with: [:]).values where hasRecordsAhead {
@@ -100,7 +114,10 @@ struct Gaps {
     /// - Parameter end: the archive's last moment.
     func missing(from selection: FetchSelection, end: WallTime) -> [Gap] {
         var all = found
-        if let damage { all.append(Gap(from: completeThrough, damage: damage)) }
+        if let damage {
+            let from = ([completeThrough] + postponed.values).min { $0 ?? .zero < $1 ?? .zero } ?? nil
+            all.append(Gap(from: from, damage: damage))
+        }
         if let last = selection.until ?? selection.since, last > end { all.append(Gap(from: end)) }
         return all.filter { gap in
             guard gap.shard.map({ isSelected($0.id, selection) }) ?? true else { return false }
