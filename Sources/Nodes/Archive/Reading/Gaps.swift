@@ -39,7 +39,8 @@ struct Gaps {
     private var ends: [GroupID: LogPlace] = [:]
     /// All that was answered before this time is read, or in `found`.
     private var completeThrough: WallTime?
-    /// The same for the shards whose entries are left to a later history, until a round has passed without that.
+    /// For each shard whose entries are left to a later history, the value of `completeThrough` when that began. A
+    /// shard is removed at the end of the first round in which none of its entries were postponed.
     private var postponed: [GroupID: WallTime?] = [:]
     private var postponedInRound: Set<GroupID> = []
     private var found: [Gap] = []
@@ -115,6 +116,7 @@ struct Gaps {
     func missing(from selection: FetchSelection, end: WallTime) -> [Gap] {
         var all = found
         if let damage {
+            // The gap concerns all shards, so it begins at the earliest of their times. Nil precedes every time.
             let from = ([completeThrough] + postponed.values).min { $0 ?? .zero < $1 ?? .zero } ?? nil
             all.append(Gap(from: from, damage: damage))
         }
