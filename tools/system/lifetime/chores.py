@@ -5,7 +5,6 @@ import math
 import random
 import signal
 import time
-from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
@@ -33,15 +32,15 @@ def _write_a_file(life: Life, dice: random.Random) -> Load:
     """Many of its lines are equal. Those in JSON are `add` commands, some of which must be refused."""
     name, is_json, has_keys = f"file{life.customers.number()}", dice.random() < 0.4, dice.random() < 0.5
     rows: list[dict[str, object]] = []
-    totals, refused = Counter[Entity](), 0
+    amounts, refused = dict[Entity, list[int]](), 0
     for number in range(dice.choice([20, 200, 1_500])):
         counter, amount = Entity("counter", f"{name}-{dice.randrange(8)}-"), dice.randint(1, 3)
         rows.append({"id": counter.id, "by": amount} | ({"key": f"line{number}"} if has_keys else {}))
         if is_json and dice.random() < 0.02:
             rows[-1]["max"], refused = 0, refused + 1
         else:
-            totals[counter] += amount
-    load = Load(f"{name}.{'jsonl' if is_json else 'csv'}", f"{name}-", len(rows), refused, dict(totals))
+            amounts.setdefault(counter, []).append(amount)
+    load = Load(f"{name}.{'jsonl' if is_json else 'csv'}", f"{name}-", len(rows), refused, amounts)
     table = [",".join(rows[0]), *(",".join(map(str, row.values())) for row in rows)]
     Path(load.path).write_text("\n".join(map(json.dumps, rows) if is_json else table) + "\n")
     life.model.loads.append(load)
@@ -61,7 +60,9 @@ def _load_to_the_end(life: Life, load: Load) -> None:
         life.judge.fail("loads", str(result))
     said, is_again = result.json, load.finished < math.inf
     is_true = said["lines"] == said["applied"] + said["repeated"] + said["refused"] == load.lines
-    is_true &= said["refused"] == load.refused and bool(result.code) == bool(load.refused)
+    # After a restore or recovery, the loader may send the whole file again. An erased counter then refuses its lines.
+    erased = sum(len(load.amounts[counter]) for counter in load.erased) if load.is_rewound else 0
+    is_true &= said["refused"] in (load.refused, load.refused + erased) and bool(result.code) == bool(said["refused"])
     is_true &= not (is_again and said["applied"])
     facts = f"{load.lines} lines, {load.refused} of them to be refused{', and was loaded before' * is_again}"
     life.judge.expect("loads", is_true, f"{load.path} has {facts}; {result}")
@@ -87,8 +88,8 @@ def load_a_file(life: Life, dice: random.Random) -> None:
 def erase_many(life: Life, dice: random.Random) -> None:
     load = _write_a_file(life, dice)
     _load_to_the_end(life, load)
-    least = dice.choice(list(load.totals.values()))
-    load.finished, load.erased = math.inf, [counter for counter, total in load.totals.items() if total >= least]
+    least = sum(dice.choice(list(load.amounts.values())))
+    load.finished, load.erased = math.inf, [counter for counter, each in load.amounts.items() if sum(each) >= least]
     words = ("counter", "--prefix", load.prefix, "--where", "state->>'balance' >= :n", "--param", f"n:={least}")
     attempts: list[Result] = []
 

@@ -73,7 +73,7 @@ def _wrong_total(model: Model, served: dict[Entity, Any]) -> tuple[str, str] | N
     """The claim and the problem."""
     for load in model.loads:
         found = {each: row["state"]["balance"] for each, row in served.items() if each.id.startswith(load.prefix)}
-        expected = {counter: total for counter, total in load.totals.items() if counter not in load.erased}
+        expected = {counter: sum(each) for counter, each in load.amounts.items() if counter not in load.erased}
         for counter in sorted({*found, *expected}):
             if found.get(counter) != expected.get(counter):
                 problem = f"by {load.path}, {counter} must have {expected.get(counter)}, and has {found.get(counter)}"

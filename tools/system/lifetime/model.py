@@ -105,10 +105,11 @@ class Load:
     lines: int
     # The lines that ask for a limit which they cannot keep.
     refused: int
-    # What its counters hold in the end.
-    totals: dict[Entity, int]
+    # The amounts of the other lines, for each counter.
+    amounts: dict[Entity, list[int]]
     erased: list[Entity] = field(default_factory=list)
     finished: float = math.inf
+    is_rewound: bool = False
 
 
 @dataclass
@@ -305,6 +306,8 @@ class Model:
             self.add(command)
         # Nothing says which counters of an erasure under way are gone.
         self.loads = [load for load in self.loads if not load.erased or load.finished <= cut.began]
+        for load in self.loads:
+            load.is_rewound = True
         for windows in self.key_windows.values():
             windows[:] = [window for window in windows if window.sent < cut.ended]
         acts: list[Command | Load | KeyWindow] = [*kept, *self.loads, *itertools.chain(*self.key_windows.values())]
