@@ -16,13 +16,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from holdfast import Client
-from shell import Shell
+from shell import UNTIL_IT_ENDS, Shell
 
 ORGS = ["acme", "zeta", "nova"]
 CALLS_EACH = 60
 CREDIT = 1_000
 # A run mostly waits.
 SIMULTANEOUS_RUNS = 5
+# The service has six roles, whose faults alone can outlast the shell's limit. This leaves time for the remaining calls
+# and the checks.
+FAULT_SECONDS = UNTIL_IT_ENDS - 180
 
 
 def cost(call: int) -> int:
@@ -87,6 +90,7 @@ def passes(program: str, seed: str) -> bool:
         report = shell.run(
             f"holdfast crash-test --serve 'uvicorn service:app --port {port} --no-access-log' --seed {seed}"
             f" --test 'python3 {__file__} call {port} {seed}' --check 'python3 {__file__} check'"
+            f" --seconds {FAULT_SECONDS}"
             " --setting shards=1 --setting kinds=counter,ledger --setting tagged-kinds=ledger"
         )
     print(f"seed {seed}:", f"passed, {report['faults']}" if report["passed"] else json.dumps(report), flush=True)
