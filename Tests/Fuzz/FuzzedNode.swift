@@ -10,10 +10,12 @@ import HoldfastShards
 
 /// A cluster of one node that receives frames from clients and another node, each with many requests.
 ///
-/// Whatever arrives, the engine must not trap or stop, must keep correct counts, and must only send frames that the
-/// receiver accepts.
+/// Whatever arrives, the engine must not trap, must keep correct counts, and must only send frames that the receiver
+/// accepts. It may stop only if the other node's frame contradicts its log, as it must after its disk was rolled back.
 final class FuzzedNode {
     enum Sender: UInt8 { case client, peer }
+
+    private struct Contradicted: Error {}
 
     private let engine: Engine
     private var now = Instant(nanoseconds: 1_000_000_000)
@@ -53,7 +55,7 @@ final class FuzzedNode {
             let count = Int(rest.removeFirst()) | Int(rest.removeFirst()) << 8
             let frame = Array(rest.prefix(count))
             rest = rest.dropFirst(count)
-            try turn { engine in
+            try turn(mayContradict: sender == .peer) { engine in
                 do throws(MalformedBytes) {
                     switch sender {
                     case .client: try engine.received(frame, from: ClientID(1))
@@ -68,7 +70,7 @@ final class FuzzedNode {
         if let problem { throw problem }
     }
 
-    private func turn(_ body: (Engine) -> Void) throws {
+    private func turn(mayContradict: Bool = false, _ body: (Engine) -> Void) throws {
         now = now + .milliseconds(50)
         engine.beginTurn(now: now, wall: .zero)
         body(engine)
@@ -76,7 +78,10 @@ final class FuzzedNode {
             var outputs = EngineOutputs()
             engine.flush(into: &outputs)
             if let problem = engine.accountProblem { throw FuzzTarget.Ambiguous(description: problem) }
-            if let fault = outputs.fault { throw FuzzTarget.Ambiguous(description: fault.message) }
+            if let fault = outputs.fault {
+                if mayContradict, fault.message.contains("contradicts the other nodes") { throw Contradicted() }
+                throw FuzzTarget.Ambiguous(description: fault.message)
+            }
             for frame in outputs.clientFrames.map(\.bytes) + outputs.frames.map(\.bytes) where frame.count > 8 << 20 {
                 throw FuzzTarget.Ambiguous(description: "a frame of \(frame.count) bytes")
             }
