@@ -23,8 +23,8 @@ CALLS_EACH = 60
 CREDIT = 1_000
 # A run mostly waits.
 SIMULTANEOUS_RUNS = 5
-# The service has six roles, whose faults alone can outlast the shell's limit. This leaves time for the remaining calls
-# and the checks.
+# The faults of the service's six roles can outlast the timeout of `Shell.run`, so they must end early enough for the
+# remaining calls and the checks. The late faults, such as `away`, may then not happen.
 FAULT_SECONDS = UNTIL_IT_ENDS - 180
 
 
