@@ -24,8 +24,10 @@ CREDIT = 1_000
 # A run mostly waits.
 SIMULTANEOUS_RUNS = 5
 # The faults of the service's six roles can outlast the timeout of `Shell.run`, so they must end early enough for the
-# remaining calls and the checks. The late faults, such as `away`, may then not happen.
+# remaining calls and the checks.
 FAULT_SECONDS = UNTIL_IT_ENDS - 180
+# A named fault does not wait until every role has met `withhold`, and the run fails without it.
+FAULTS = "kill,workload,killall,errors,withhold,lag,away"
 
 
 def cost(call: int) -> int:
@@ -90,7 +92,7 @@ def passes(program: str, seed: str) -> bool:
         report = shell.run(
             f"holdfast crash-test --serve 'uvicorn service:app --port {port} --no-access-log' --seed {seed}"
             f" --test 'python3 {__file__} call {port} {seed}' --check 'python3 {__file__} check'"
-            f" --seconds {FAULT_SECONDS}"
+            f" --seconds {FAULT_SECONDS} --faults {FAULTS}"
             " --setting shards=1 --setting kinds=counter,ledger --setting tagged-kinds=ledger"
         )
     print(f"seed {seed}:", f"passed, {report['faults']}" if report["passed"] else json.dumps(report), flush=True)
