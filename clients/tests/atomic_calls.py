@@ -26,7 +26,8 @@ SIMULTANEOUS_RUNS = 5
 # The faults of the service's six roles can outlast the timeout of `Shell.run`, so they must end early enough for the
 # remaining calls and the checks.
 FAULT_SECONDS = UNTIL_IT_ENDS - 180
-# A named fault does not wait until every role has met `withhold`, and the run fails without it.
+# With the default faults, `withhold` uses up that time before `away` begins. Named faults come first, and a run that
+# misses one fails.
 FAULTS = "kill,workload,killall,errors,withhold,lag,away"
 
 
