@@ -147,7 +147,7 @@ package struct Program: Sendable {
     private static let otherCommands =
         "`holdfast manual commands` also lists the commands for Swift applications with their own kinds."
 
-    private static let version = "0.11.0"
+    private static let version = "0.12.0-dev"
 
     private static let firstSteps = """
         Start a node, and talk to it:
