@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastClient
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
 import HoldfastTesting
@@ -10,61 +11,57 @@ import Testing
 extension EndToEnd {
     /// Starts the folders in `Golden`, which the releases wrote.
     @Suite struct Migration {
-        @Test(arguments: [("0.1.0", 1), ("0.1.0", 3), ("0.2.0", 3)])
-        func `a cluster of the first format is migrated when it starts`(release: String, count: Int) async throws {
+        /// Whether the nodes are killed during their first starts.
+        private static let kills = cases([true], long: [false])
+
+        @Test(
+            arguments: [("0.1.0-1", 1), ("0.1.0-3", 3), ("0.2.0-3", 3), ("0.1.0-copies", 1), ("0.2.0-copies", 1)], kills
+        )
+        func `a cluster of the first releases keeps its counters and keys`(
+            recording: (name: String, nodes: Int), isKilled: Bool
+        ) async throws {
             try await Stage.run { stage in
-                try await unpack("\(release)-\(count)", on: stage)
-                let ports = try FreePorts.pick(count)
-                let seeds = ports.map { "127.0.0.1:\($0)" }
-                let nodes = try ports.enumerated().map {
-                    try stage.begin(stage.launch("node\($0 + 1)", port: $1, seeds: seeds))
-                }
-                for node in nodes { try await node.waitUntilReady() }
-
-                let cluster = try await Cluster.connect(to: seeds)
-                let counters = try await cluster.entities(Counter.self)
-                for id in ["a", "b", "c", "d", "e", "f"] {
-                    // Retries get the answers that the earlier release gave.
-                    #expect(try await counters[id].send(Counter.Increment(by: 1), requestID: "by-1").reply == 1)
-                    #expect(try await counters[id].send(Counter.Increment(by: 10), requestID: "by-10").reply == 12)
-                    #expect(try await counters[id].send(Counter.Increment(by: 100)).reply == 122)
-                }
-                // Needs the second format.
-                try await counters["a"].erase()
-                #expect(try await counters["a"].ask(Counter.Balance()) == 0)
-                let end = ContinuousClock.now + .seconds(20)
-                while try await cluster.status().format != 2, ContinuousClock.now < end {
-                    try await Task.sleep(for: .milliseconds(50))
-                }
-                #expect(try await cluster.status().format == 2)
-                await cluster.close()
-
-                for command in [["journal", "verify"], ["cluster", "finalize"]] {
-                    let result = try await stage.run(command, at: nodes[0])
-                    #expect(result.exit == .code(0), "\(result)")
-                }
+                try await unpack(recording.name, on: stage)
+                let cluster = try await startRecorded(recording.nodes, isKilled: isKilled, on: stage)
+                try await cluster.expectCounters()
+                try await cluster.run("cluster", "finalize")
+                try await cluster.run("journal", "verify")
             }
         }
 
-        @Test(arguments: [("0.3.0-3", 3), ("0.3.0-floor2", 2), ("0.4.0-3", 4), ("0.8.0-3", 7)])
+        @Test(arguments: ["0.1.0-copies", "0.2.0-copies"], ["backup", "export.jsonl"])
+        func `a trimmed backup or export of the first releases becomes a cluster`(release: String, file: String)
+            async throws
+        {
+            try await Stage.run { stage in
+                try await unpack(release, on: stage)
+                let cluster = Examples(stage: stage, node: try await start(stage.launch("new"), from: file, on: stage))
+                #expect(try await cluster.run("counter", "sum", "--prefix", "filler-") == "50")
+                #expect(try await cluster.run("counter", "get", "erased-person") == "0")
+                try await cluster.expectCounters()
+                try await cluster.run("journal", "verify")
+            }
+        }
+
+        @Test func `the first list of erasures removes its entity from an earlier backup`() async throws {
+            try await Stage.run { stage in
+                try await unpack("0.2.0-copies", on: stage)
+                let restored = try await stage.run([
+                    "journal", "restore", "--from", stage.folder + "/earlier-backup", "--data", stage.folder + "/again",
+                    "--erasures", stage.folder + "/erasures.json",
+                ])
+                let names = "Removed: counter/erased-person\n"
+                #expect(restored.exit == .code(0) && restored.output.contains(names), "\(restored)")
+            }
+        }
+
+        @Test(arguments: ["0.3.0-3", "0.3.0-floor2", "0.4.0-3", "0.8.0-3"], kills)
         func `a cluster of a release keeps its keys, timers and erasures, and delivers its open messages`(
-            archive: String, format: Int
+            release: String, isKilled: Bool
         ) async throws {
             try await Stage.run { stage in
-                try await unpack(archive, on: stage)
-                let ports = try FreePorts.pick(3)
-                let seeds = ports.map { "127.0.0.1:\($0)" }
-                let nodes = try ports.enumerated().map { number, port in
-                    var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds)
-                    launch.executable = try builtProgram("holdfast-examples")
-                    return try stage.begin(launch)
-                }
-                for node in nodes { try await node.waitUntilReady() }
-                let examples = Examples(stage: stage, node: nodes[0])
-                try await examples.run("cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument)
-                let cluster = try await Cluster.connect(to: seeds)
-                #expect(try await cluster.status().format.map { Int($0) } == format)
-                await cluster.close()
+                try await unpack(release, on: stage)
+                let examples = try await startRecorded(program: "holdfast-examples", isKilled: isKilled, on: stage)
                 try await examples.expectContents(transferred: 100)
                 try await examples.run("cluster", "finalize")
                 try await examples.expectContents(transferred: 100)
@@ -89,24 +86,16 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: ["0.5.0-3", "0.6.0-3"])
+        @Test(arguments: ["0.5.0-3", "0.6.0-3"], kills)
         func `a cluster with ledgers keeps its holds, keys and erasures, and delivers its open messages`(
-            release: String
+            release: String, isKilled: Bool
         ) async throws {
             try await Stage.run { stage in
                 try await unpack(release, on: stage)
                 let clock = try clockAnHourAfterRecording(on: stage)
-                let ports = try FreePorts.pick(3)
-                let seeds = ports.map { "127.0.0.1:\($0)" }
-                let nodes = try ports.enumerated().map { number, port in
-                    var launch = try stage.launch(
-                        "node\(number + 1)", port: port, seeds: seeds, arguments: Ledgers.kinds)
-                    launch.environment.merge(clock) { $1 }
-                    return try stage.begin(launch)
-                }
-                for node in nodes { try await node.waitUntilReady() }
-                let ledgers = Ledgers(stage: stage, node: nodes[0])
-                try await ledgers.run("cluster wait 3 --settled --timeout 60")
+                let cluster = try await startRecorded(
+                    arguments: Ledgers.kinds, environment: clock, isKilled: isKilled, on: stage)
+                let ledgers = Ledgers(stage: stage, node: cluster.node)
                 try await ledgers.expectContents(of: release, transferred: 100)
                 try await ledgers.run("cluster finalize")
                 try await ledgers.run("journal verify")
@@ -139,16 +128,10 @@ extension EndToEnd {
         func `a cluster of a release continues its archive`(release: String, program: String) async throws {
             try await Stage.run { stage in
                 try await unpack(release, on: stage)
-                let (ports, archive) = (try FreePorts.pick(3), stage.folder + "/archive")
+                let archive = stage.folder + "/archive"
                 let arguments = ["--archive", archive] + (program == "holdfast" ? Ledgers.kinds : [])
-                let nodes = try ports.enumerated().map { number, port in
-                    var launch = try stage.launch(
-                        "node\(number + 1)", port: port, seeds: ports.map { "127.0.0.1:\($0)" }, arguments: arguments)
-                    launch.executable = try builtProgram(program)
-                    return try stage.begin(launch)
-                }
-                for node in nodes { try await node.waitUntilReady() }
-                let examples = Examples(stage: stage, node: nodes[0])
+                let examples = try await startRecorded(
+                    program: program, arguments: arguments, isKilled: false, on: stage)
                 let (kind, command, body) =
                     program == "holdfast" ? ("ledger", "add", #"{"by":41}"#) : ("account", "deposit", #"{"cents":41}"#)
                 try await examples.run("entity", "send", kind, "later", command, body)
@@ -247,24 +230,53 @@ extension EndToEnd {
         private func startTagged(from source: String, on stage: Stage) async throws -> Examples {
             let clock = try clockAnHourAfterRecording(on: stage)
             let tags = ["--tagged-kinds", "counter"]
-            var nodes: [ChildNode] = []
-            if source == "nodes" {
-                let ports = try FreePorts.pick(3)
-                let seeds = ports.map { "127.0.0.1:\($0)" }
-                for (number, port) in ports.enumerated() {
-                    var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds, arguments: tags)
-                    launch.environment.merge(clock) { $1 }
-                    nodes.append(try stage.begin(launch))
-                }
-                for node in nodes { try await node.waitUntilReady() }
-            } else {
-                var launch = try stage.launch("new", arguments: tags)
-                launch.environment.merge(clock) { $1 }
-                nodes = [try await start(launch, from: source, on: stage)]
+            guard source != "nodes" else {
+                return try await startRecorded(arguments: tags, environment: clock, isKilled: true, on: stage)
             }
-            let cluster = Examples(stage: stage, node: nodes[0])
-            try await cluster.run("cluster", "wait", "\(nodes.count)", "--settled", "--timeout", hangLimit.argument)
+            var launch = try stage.launch("new", arguments: tags)
+            launch.environment.merge(clock) { $1 }
+            let cluster = Examples(stage: stage, node: try await start(launch, from: source, on: stage))
+            try await cluster.run("cluster", "wait", "1", "--settled", "--timeout", hangLimit.argument)
             return cluster
+        }
+
+        /// Starts the recorded nodes, which must raise their cluster to the previous release's format and no further.
+        /// - Parameter isKilled: whether they first die at several points of that migration.
+        private func startRecorded(
+            _ count: Int = 3, program: String = "holdfast", arguments: [String] = [],
+            environment: [String: String] = [:],
+            isKilled: Bool, on stage: Stage
+        ) async throws -> Examples {
+            let ports = try FreePorts.pick(count)
+            let seeds = ports.map { "127.0.0.1:\($0)" }
+            func begin(dyingAt point: String?) throws -> [ChildNode] {
+                try ports.enumerated().map { number, port in
+                    var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds, arguments: arguments)
+                    launch.executable = try builtProgram(program)
+                    launch.environment.merge(environment) { $1 }
+                    launch.environment["HOLDFAST_KILL_POINT"] = point
+                    return try stage.begin(launch)
+                }
+            }
+            var deaths = 0
+            // The schema, the first writes, the entry that raises the floor, and the first checkpoint in a new format.
+            let points = ["migration:1", "migration:2", "opened:1", "before-commit:2", "committed:5", "checkpoint:1"]
+            for point in isKilled ? points : [] {
+                let nodes = try begin(dyingAt: point)
+                func hasDied() -> Bool { nodes.contains { $0.process.exit != nil } }
+                try await wait("a death at \(point), or the start") { hasDied() || nodes.allSatisfy(\.isReady) }
+                if hasDied() { deaths += 1 }
+                for node in nodes { node.kill() }
+                for node in nodes { #expect(await node.waitForExit() == .signal(9), "\(node.endOfLog())") }
+            }
+            #expect(!isKilled || deaths >= 3)
+            let nodes = try begin(dyingAt: nil)
+            for node in nodes { try await node.waitUntilReady() }
+            let examples = Examples(stage: stage, node: nodes[0])
+            try await examples.run("cluster", "wait", "\(count)", "--settled", "--timeout", hangLimit.argument)
+            let format = try await withCluster(at: seeds) { try await $0.status().format }
+            #expect(format == FormatVersion.oldest)
+            return examples
         }
 
         private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {
@@ -294,7 +306,7 @@ extension EndToEnd {
             try #require(unpacked.exit == .code(0), "\(unpacked)")
         }
 
-        /// A cluster with the data of the scenario `accounts` in `Releases/Golden/record`.
+        /// A cluster with the data of a scenario in `Releases/Golden/record`.
         private struct Examples {
             let stage: Stage
             let node: ChildNode
@@ -314,6 +326,18 @@ extension EndToEnd {
                     state = try await run("entity", "get", kind, id, "--json")
                 }
                 #expect(state.contains(text), "\(state)")
+            }
+
+            /// The data of the scenarios `counters` and `copies`. It erases a counter, so call it once.
+            func expectCounters() async throws {
+                for id in ["a", "b", "c", "d", "e", "f"] {
+                    // Retries get the responses that the earlier release gave.
+                    for (amount, key, balance) in [("1", "by-1", "1"), ("10", "by-10", "12"), ("100", "new", "122")] {
+                        #expect(try await run("counter", "increment", id, "--by", amount, "--key", key) == balance)
+                    }
+                }
+                try await run("entity", "erase", "counter", "a", "--yes")
+                #expect(try await run("counter", "get", "a") == "0")
             }
 
             func expectContents(transferred: Int) async throws {

@@ -166,16 +166,4 @@ import Testing
         #expect(archived(archive, Term(5)) == .zero)
         #expect(archived(archive, Term(epoch: 1)) == replica.raft.commit)
     }
-
-    @Test func `an upgraded cluster is not archived before it is finalized, and its node trims nothing`() throws {
-        var settings = EngineSettings()
-        (settings.formats, settings.expectsArchive) = (FormatVersion.second...FormatVersion.third, true)
-        let node = try LoneNode(settings: settings)
-        let request = ArchiveRequest.claimArchive(archiver: one, progress: nil)
-        let token = node.ask(.cluster(.directory(try JSON.encode(request))))
-        guard case .failed(let failed)? = node.responses[token] else { throw LoneNode.Unanswered() }
-        #expect(failed.failure.message.contains("cluster finalize"))
-        #expect(node.engine.findArchiveProblems().map(\.message) == [failed.failure.message])
-        #expect(node.engine.replicas.allSatisfy { node.engine.lastArchived(of: $0) == .zero })
-    }
 }

@@ -147,19 +147,6 @@ import Testing
         #expect(try send([a, b], key: "k", to: try LoneNode()) == "kind-not-tagged")
     }
 
-    @Test func `every node of a half-upgraded cluster rejects requests and tags`() throws {
-        var settings = EngineSettings()
-        settings.formats = FormatVersion.oldest...FormatVersion.fourth
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, version: 6, settings: settings)
-        var change = DirectoryChange(.registerKind(name: "other", shards: 1, replication: nil), request: .zero)
-        change.isTagged = true
-        for request in [.command(try command([a, b], key: "k")), DirectoryRequest.change(change).request] {
-            let tokens = cluster.engines.map { cluster.ask(request, at: $0.node) }
-            try cluster.deliver()
-            for token in tokens { #expect(try text(cluster.responses[token], [a, b]) == "format-holdout") }
-        }
-    }
-
     @Test(arguments: [6, 7] as [UInt16])
     func `an older client cannot choose a shard of a tagged kind`(version: UInt16) throws {
         let node = try LoneNode(isTagged: true)

@@ -145,22 +145,6 @@ import Testing
         #expect(try balance(cluster) == "0")
     }
 
-    @Test func `limits hold before the upgrade is finalized, and an expiry is refused`() throws {
-        var settings = EngineSettings()
-        settings.formats = FormatVersion.second...FormatVersion.third
-        let node = try LoneNode(settings: settings)
-        func send(_ command: some Command<Counter>) throws -> Response? {
-            let token = node.ask(try request(command))
-            return node.responses[token]
-        }
-        let refusal = try send(add)
-        #expect(text(refusal) == "format-holdout" && "\(refusal!)".contains("cluster finalize"))
-        #expect(try text(send(Counter.Add(by: 1, max: 1))) == "1")
-        #expect(try text(send(Counter.Add(by: 1, max: 1))) == "refused")
-        #expect(try text(send(Counter.SetBalance(to: 0))) == "1")
-        #expect(node.engine.openWork.isEmpty)
-    }
-
     @Test func `a refusal says if no window is running, and its advice opens the limit`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
         func warns(_ command: Counter.Add) throws -> Bool? {

@@ -28,16 +28,6 @@ import Testing
         #expect(try JSON.decode(DirectoryState.self, from: JSON.encode(directory)) == directory)
     }
 
-    @Test func `older coordinators read a change, and no id is stored before the upgrade is finalized`() throws {
-        let pause = try body(.pauseEffects(handler: "mail"))
-        #expect(try JSON.decode(DirectoryCommand.self, from: pause) == .pauseEffects(handler: "mail"))
-        var settings = EngineSettings()
-        settings.formats = FormatVersion.second...FormatVersion.third
-        let node = try LoneNode(settings: settings)
-        _ = node.ask(.cluster(.directory(pause)))
-        #expect(node.engine.directory?.pausedEffects == ["mail"] && node.engine.directory?.requests == [])
-    }
-
     @Test func `the coordinator's map does not show a kind before it is committed`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
         let coordinator = try #require(cluster.engines.first { $0.isCoordinator }).node

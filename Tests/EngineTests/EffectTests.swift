@@ -31,10 +31,8 @@ import Testing
         struct Receipt: Effect { static let name = "receipt" }
     }
 
-    private func node(formats: ClosedRange<UInt32> = 1...FormatVersion.newest, seed: UInt64 = 1) throws -> LoneNode {
-        var settings = EngineSettings()
-        settings.formats = formats
-        return try LoneNode(settings: settings, runtime: KindRuntime(Shop.self), seed: seed)
+    private func node(seed: UInt64 = 1) throws -> LoneNode {
+        try LoneNode(runtime: KindRuntime(Shop.self), seed: seed)
     }
 
     private func sell(_ node: LoneNode, isTold: Bool = false) throws -> EngineOutputs.EffectRun {
@@ -83,28 +81,13 @@ import Testing
         for keys in keys { #expect(keys[0].hasPrefix("shop/0-1-") && keys[1].hasPrefix("shop/0-2-"), "\(keys)") }
     }
 
-    @Test
-    func `an effect keeps its key in every attempt, and one from before the cluster is finalized keeps the old one`()
-        throws
-    {
-        let node = try node(formats: 1...2)
-        let old = try sell(node)
-        #expect(old.key == "shop/0-1", "as programs of release 0.2 make it")
-        let finalized = node.ask(
-            .cluster(.directory(try JSON.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.third)))))
-        try node.pass(.seconds(5)) { node.responses[finalized] != nil }
-        #expect(node.engine.formatFloor == FormatVersion.third)
-        end(old, .failed("no"), on: node)
+    @Test func `an effect keeps its key in every attempt`() throws {
+        let node = try node()
+        let first = try sell(node)
+        #expect(first.key.hasPrefix("shop/0-1-"))
+        end(first, .failed("no"), on: node)
         _ = try pause(node)
-        #expect(node.effects.last?.key == old.key)
-        end(old, .done, on: node)
-        try node.pass(.seconds(5)) { node.effects.last?.work == 2 }
-        end(node.effects.last!, .done, on: node)
-        let new = try sell(node)
-        #expect(new.key.hasPrefix("shop/0-3-"))
-        end(new, .failed("no"), on: node)
-        _ = try pause(node)
-        #expect(node.effects.last?.key == new.key)
+        #expect(node.effects.count > 1 && node.effects.last?.key == first.key)
     }
 
     // MARK: Attempts

@@ -55,7 +55,7 @@ import Testing
         var ids: [String] = []
         var groups: [GroupID] = []
 
-        init(version: UInt32 = FormatVersion.newestOnWire, settings: EngineSettings = EngineSettings()) throws {
+        init(version: UInt32 = FormatVersion.newest, settings: EngineSettings = EngineSettings()) throws {
             cluster = try ThreeEngines(KindRuntime(Post.self), shards: 3, version: version, settings: settings)
             for engine in cluster.engines {
                 let group = try #require(engine.replicas.first { $0.isShard && $0.servingTerm != nil }).group
@@ -113,7 +113,7 @@ import Testing
 
     // MARK: Order
 
-    @Test(arguments: [FormatVersion.newestOnWire, FormatVersion.pipelinedMessages - 1])
+    @Test(arguments: [FormatVersion.newest, FormatVersion.pipelinedMessages - 1])
     func `messages to one receiver share their flushes, unless a node is older`(version: UInt32) throws {
         let stage = try Stage(version: version)
         stage.cluster.batches = 0

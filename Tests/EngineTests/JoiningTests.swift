@@ -121,11 +121,12 @@ import Testing
 }
 
 extension JoiningTests {
-    @Test func `a cluster of the first format serves no shard before its migration is committed`() throws {
+    @Test(arguments: [1, 2, 3, 4, 7, 8] as [UInt32])
+    func `a cluster of an older format serves no shard before its migration is committed`(floor: UInt32) throws {
         var settings = EngineSettings()
-        settings.formats = 1...1
+        settings.formats = floor...floor
         // Returns as soon as the shard is served.
         let node = try LoneNode(settings: settings)
-        #expect(node.engine.directory?.formatFloor == FormatVersion.oldest)
+        #expect(node.engine.directory?.formatFloor == FormatVersion.oldest && node.engine.migrationProblem == nil)
     }
 }

@@ -100,16 +100,6 @@ import Testing
         #expect(try keys(on: node)?.rememberSeconds == 90_000)
     }
 
-    @Test func `no window is set while a node of release 0.3 may be a member`() throws {
-        var settings = EngineSettings()
-        settings.formats = FormatVersion.oldest...FormatVersion.third
-        settings.shard.keysRememberedFor = .seconds(86_400)
-        let node = try LoneNode(settings: settings)
-        #expect(failure(try question(seconds: 90_000), on: node)?.failure == .needsFinalize(KeyWindowChange.feature))
-        #expect(try keys(on: node) == ShardKeys(window: .seconds(600), count: 0, max: 1_000_000))
-        #expect(try question(seconds: 1).spoken(in: 3) == nil)
-    }
-
     @Test func `a problem is reported at half of the key limit, and ends once an idle shard's keys are old`() throws {
         var settings = EngineSettings()
         settings.shard.keysMax = 10

@@ -108,12 +108,6 @@ import Testing
         #expect(try node.send(Relay.Begin.mail) == nil)
     }
 
-    @Test func `timers get their own bound when the cluster is finalized`() throws {
-        let node = try node { ($0.shard.workMax, $0.formats) = (1, 1...2) }
-        #expect(try node.send(Relay.Begin.timer("a")) == nil)
-        #expect(try node.send(Relay.Begin.timer("b"))?.failure.message.contains("`cluster finalize`") == true)
-    }
-
     @Test func `a handler that hangs delays neither other handlers nor messages`() throws {
         let node = try node()
         for entity in 0..<1_030 { #expect(try node.send(Relay.Begin.mail, to: "\(entity)") == nil) }

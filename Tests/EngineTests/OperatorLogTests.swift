@@ -30,18 +30,6 @@ import Testing
         #expect(acts == [OperatorAct(id: act.id, time: 5_000, caller: "ops", action: "move", subject: short)])
     }
 
-    @Test func `an upgraded cluster records nothing before it is finalized`() throws {
-        var settings = EngineSettings()
-        (settings.formats, settings.zone) = (FormatVersion.second...FormatVersion.second, "a")
-        let node = try LoneNode(settings: settings)
-        for asked in [OperatorLogRequest.listActs, .recordAct(act: OperatorAct(action: "move", subject: ""))] {
-            let token = node.ask(try request(asked))
-            guard case .failed(let failed)? = node.responses[token] else { throw LoneNode.Unanswered() }
-            #expect(failed.failure.message.contains("cluster finalize"))
-        }
-        #expect(node.engine.directory?.acts == [] && node.engine.directory?.members[0].zone == nil)
-    }
-
     @Test func `many erasures do not push other acts out of the log`() throws {
         var state = DirectoryState()
         for number in 0..<DirectoryState.actsMax + 5 {

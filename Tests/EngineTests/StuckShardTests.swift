@@ -15,7 +15,7 @@ import Testing
         case leader, follower, otherFollower
     }
 
-    private func cluster(shards: Int? = 1, version: UInt32 = FormatVersion.newestOnWire) throws -> ThreeEngines {
+    private func cluster(shards: Int? = 1, version: UInt32 = FormatVersion.newest) throws -> ThreeEngines {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: shards, version: version)
         cluster.loadsNewEntities()
         return cluster

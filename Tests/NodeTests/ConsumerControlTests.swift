@@ -164,58 +164,6 @@ import Testing
         }
     }
 
-    @Test func `nothing is registered, paused or resumed while the cluster can go back to release 0.8`() async throws {
-        let directory = NodeDirectory()
-        var configuration = directory.configuration()
-        configuration.engine.formats = FormatVersion.oldest...FormatVersion.seventh
-        try await withNode(configuration) { node in
-            var notes = try await node.entities(Note.self, shards: 2)
-            notes.timeout = hangLimit
-            let table = node.consumers(timeout: hangLimit)
-            let service = start(notes.changes(as: "mailer"))
-            try await notes["a"].send(Note.Write())
-            try await wait("the event") { seen.all == ["a1"] }
-            try await stop(service)
-            for isPaused in [true, false] {
-                let error = await #expect(throws: Failure.self) { try await table.setPaused(isPaused, "mailer") }
-                #expect(error?.code.rawValue == "format-holdout")
-            }
-            #expect(try await !node.clusterMap().kinds.contains { $0.name == ConsumerControl.kind })
-
-            _ = try await node.change(.finalizeFormat(floor: FormatVersion.newest))
-            try await table.setPaused(true, "mailer")
-            #expect(try await table.control(of: "mailer").pause == .byOperator)
-        }
-    }
-
-    @Test func `before the upgrade is finalized, a crash pauses a node's reader only until its restart`() async throws {
-        let directory = NodeDirectory()
-        var configuration = directory.configuration()
-        configuration.engine.formats = FormatVersion.oldest...FormatVersion.seventh
-        configuration.logger = Logger(label: "") { _ in log }
-        let place = try await withNode(configuration) { node in
-            let receipt = try await node.entities(Note.self, shards: 2)["a"].send(Note.Write())
-            _ = try await node.consumers(timeout: hangLimit).open("mailer", feed: Note.kind, from: .oldest)
-            return EventPlace(shard: receipt.shard.number, index: receipt.index.rawValue, revision: 1)
-        }
-        // A trap leaves this record in the second quarter of the file.
-        let file = try FileHandle(
-            forWritingTo: URL(filePath: "\(configuration.dataDirectory)/\(ExecutionFile.fileName)"))
-        try file.seek(toOffset: try file.seekToEnd() / 4)
-        try file.write(contentsOf: HandlerCall.change(consumer: "mailer", place).encoded)
-        try file.close()
-
-        for pause in [ConsumerControl.Pause.afterCrash, nil] {
-            try await withNode(configuration) { node in
-                _ = try await node.entities(Note.self)
-                try await wait("the warning") {
-                    log.entries.contains { $0.metadata["handler"] == "mailer" && "\($0.metadata)".contains("finalize") }
-                }
-                #expect(try await node.consumers(timeout: hangLimit).control(of: "mailer").pause == pause)
-            }
-        }
-    }
-
     @Test func `a service with other types can start as soon as its predecessor is cancelled`() async throws {
         try await run { _, notes, _ in
             let (entered, release) = (AsyncStream<Void>.makeStream(), AsyncStream<Void>.makeStream())

@@ -104,7 +104,7 @@ struct StatusTests {
 
     @Test func `the newer nodes say which ones are older than they are`() throws {
         var status = try settledStatus(silence: nil)
-        status.members[0].format = FormatVersion.third
+        status.members[0].format = FormatVersion.oldest
         #expect(status.olderNodes == "node 1 and perhaps others")
         status.problems = [Problem(.versionsDiffer, nodes: [NodeID(1), NodeID(3)], "")]
         #expect(status.olderNodes == "nodes 1 and 3")

@@ -732,12 +732,4 @@ extension FileLoad.Options {
             #expect(try await it.balance() == 325)
         }
     }
-
-    @Test func `a cluster that is not finalized gets neither lines nor the records' kind`() async throws {
-        try await run(format: FormatVersion.third) { (it) async throws in
-            #expect(await it.failure(of: file(1...3))?.message.contains("cluster finalize") == true)
-            #expect(try await it.cluster.clusterMap().kinds.map(\.name) == ["counter", "notebook"])
-            #expect(try await it.balance() == 0)
-        }
-    }
 }

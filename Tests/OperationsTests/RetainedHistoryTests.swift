@@ -218,18 +218,4 @@ import Testing
             #expect(try reading("\(name)/journal.db") { try $0.replayDirectory() }.pausedEffects == ["mail"])
         }
     }
-
-    @Test(arguments: [(FormatVersion.second, 6), (FormatVersion.third, 7)])
-    func `a backup taken before finalize names the schema of the older release`(format: UInt32, schema: Int)
-        async throws
-    {
-        defer { try? FileManager.default.removeItem(atPath: folder) }
-        try await start("one", retaining: nil, format: format).stop()
-        let node = try await start("one", retaining: nil)
-        try await node.entities(Counter.self, shards: 1)["c"].send(Counter.Increment(by: 1))
-        let cluster = try await Cluster.connect(to: [node.address])
-        #expect(try await Backups.take(of: cluster, to: "\(folder)/backup").schema == schema)
-        await cluster.close()
-        await node.stop()
-    }
 }

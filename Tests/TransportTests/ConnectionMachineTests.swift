@@ -40,14 +40,14 @@ import Testing
     )
     func versions() {
         var machine = ConnectionMachine.accepting()
-        let newer = Hello(role: .client, identity: .client(), versions: 1...9)
+        let newer = Hello(role: .client, identity: .client(), versions: 1...99)
         let asked = machine.received(HandshakeMessage.hello(newer).encoded(), from: "there")
         #expect(asked == .ask(newer))
         let answer = machine.decide(.welcome, as: identity)
         #expect(answer == .welcome(Welcome(version: WireVersion.supported.upperBound, identity: identity)))
 
         var former = ConnectionMachine.accepting()
-        let older = Hello(role: .client, identity: .client(), versions: 1...2)
+        let older = Hello(role: .client, identity: .client(), versions: 2...9)
         _ = former.received(HandshakeMessage.hello(older).encoded(), from: "there")
         let answerToOlder = former.decide(.welcome, as: identity)
         #expect(answerToOlder == .welcome(Welcome(version: 2, identity: identity)))
@@ -63,22 +63,23 @@ import Testing
         #expect(error.code == .rejected)
         #expect(answer.code == .version)
         #expect(
-            answer.message.contains("2 to \(WireVersion.supported.upperBound)") && answer.message.contains("97 to 99"))
+            answer.message.contains("9 to \(WireVersion.supported.upperBound)") && answer.message.contains("97 to 99"))
         #expect(other.isEnded)
     }
 
     @Test(
         "Nodes and clients of release 0.1 are refused, and learn what to upgrade first",
         arguments: [Hello.Role.client, .peerMain])
-    func firstRelease(role: Hello.Role) {
+    func olderRelease(role: Hello.Role) {
         var machine = ConnectionMachine.accepting()
-        let hello = Hello(role: role, identity: role == .client ? .client() : identity, versions: 1...1)
+        let hello = Hello(role: role, identity: role == .client ? .client() : identity, versions: 2...8)
         guard case .fail(_, let answer?) = machine.received(HandshakeMessage.hello(hello).encoded(), from: "there")
         else {
             Issue.record("the hello was not refused")
             return
         }
-        #expect(answer.code == .version && answer.message.contains("to Holdfast 0.2 first"))
+        #expect(answer.code == .version && answer.message.contains("to release 0.11 first"))
+        #expect(answer.message.contains(/runs release 0.12 .* cannot work with release 0.9 or 0.10 /))
     }
 
     @Test("A dialer greets and is open when it is welcomed")

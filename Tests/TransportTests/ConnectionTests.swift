@@ -199,7 +199,7 @@ import Testing
         #expect(try sent(channel) == [.hello(hello)])
         #expect(!connection.send([1]))
         try channel.writeInbound(
-            stream([HandshakeMessage.welcome(Welcome(version: 2, identity: owner.identity)).encoded(), [5]]))
+            stream([HandshakeMessage.welcome(Welcome(version: 9, identity: owner.identity)).encoded(), [5]]))
         #expect(owner.events == ["opened", "frame [5]"])
         #expect(connection.send([1]))
     }

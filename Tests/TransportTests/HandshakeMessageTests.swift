@@ -63,7 +63,7 @@ import Testing
     @Test func `the longest lineage fits both handshakes, and a client refuses a node in its own`() throws {
         var identity = Self.identity
         identity.lineage = (8..<8 + UInt32(Limits.lostNodesMax)).map { NodeID($0) }
-        let welcome = Welcome(version: 2, identity: identity)
+        let welcome = Welcome(version: 9, identity: identity)
         for message in [HandshakeMessage.hello(Hello(role: .peerMain, identity: identity)), .welcome(welcome)] {
             #expect(try HandshakeMessage(message.encoded()) == message)
             #expect(message.encoded().count < Frame.handshakeBytesMax - 1_024)

@@ -427,7 +427,7 @@ private func pair(_ network: isolated Network) async throws -> (TestNode, TestNo
     return (one, two)
 }
 
-func hello(_ role: Hello.Role, node: UInt32, start: UInt64, versions: ClosedRange<UInt16> = 2...2) -> ByteBuffer {
+func hello(_ role: Hello.Role, node: UInt32, start: UInt64, versions: ClosedRange<UInt16> = 9...9) -> ByteBuffer {
     let identity = HandshakeIdentity(
         cluster: Network.cluster, node: NodeID(node), file: UniqueID(high: 1, low: UInt64(node)),
         starts: StartHistory(count: start),
@@ -458,7 +458,7 @@ private final class HandMadeNode {
         let accepting = Accepting()
         self.accepting = accepting
         let welcome = Welcome(
-            version: 2,
+            version: 9,
             identity: HandshakeIdentity(
                 cluster: Network.cluster, node: NodeID(id), file: UniqueID(high: 1, low: UInt64(id)),
                 starts: StartHistory(count: 1),

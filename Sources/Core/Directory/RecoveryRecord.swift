@@ -61,7 +61,6 @@ extension DirectoryState {
             let address = try? NodeAddress("unknown:1")
         else { return nil }
         var events: [DirectoryEvent] = []
-        if formatFloor < FormatVersion.recoveries { events.append(.formatFinalized(floor: FormatVersion.recoveries)) }
         // These joined in entries that are lost. Shards may name them, so no other node may get their numbers.
         for node in stride(from: nextNode.rawValue, through: last.rawValue, by: 1).map(NodeID.init(_:)) {
             events += [
@@ -71,7 +70,7 @@ extension DirectoryState {
             ]
         }
         events.append(.recovered(recovery: recovery))
-        // That event unpins every shard that is taken over, and must mean the same to the nodes of 0.3.
+        // That event unpins every shard that is taken over, and its meaning is fixed by the logs that contain it.
         let pins = recovery.takeovers.compactMap { takeover -> ShardPlacement? in
             guard let pinned = shard(takeover.group)?.pinnedLeader, remaining.contains(pinned) else { return nil }
             return ShardPlacement(

@@ -84,10 +84,10 @@ extension Engine {
         let hadProblems = !problemList.own.isEmpty
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
         var found = status.diagnosis + diskProblems + formProblems + shardProblems + findArchiveProblems() + others
-        // On every node, as the coordinator may run a release that does not look for it.
         found += status.copyProblems(of: directory?.kinds ?? [])
         found += findCatchUpProblems()
         if isCoordinator { found += coordinatorProblems }
+        if let migrationProblem { found.append(migrationProblem) }
         if let recovery = recoveryProblem {
             // Their usual advice, to start the missing nodes, is wrong now.
             for index in found.indices where found[index].type?.dependsOnReach == true {
@@ -110,7 +110,7 @@ extension Engine {
             member.id == node
             ? 0 : (link?.time(now: now, interval: settings.clockInterval)).map { ($0 - wall).milliseconds }
         state.isDiskImpaired = link?.isImpaired(now: now, interval: settings.impairmentInterval) ?? disk.isImpaired
-        state.format = link.map { FormatVersion.floor(ofWireVersion: $0.version) } ?? settings.formats.upperBound
+        state.format = link.map { UInt32($0.version) } ?? settings.formats.upperBound
         return state
     }
 

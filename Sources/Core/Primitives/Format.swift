@@ -4,33 +4,23 @@
 /// A cluster's *floor* is the version that every member can read. Until an operator raises it, newer programs write and
 /// send what older ones read, so that a rolling upgrade can be reversed.
 public enum FormatVersion {
-    /// Release 0.1. Its data is read and migrated; its nodes and clients are refused.
+    /// The floor of a directory that has recorded none.
     public static let first: UInt32 = 1
-    /// Wire version 2 and entry format 2: shards have an age, entities can send messages and set timers and effects, a
-    /// fingerprint is a hash of the payload's canonical JSON, and the shard assigns the epochs of sessions.
-    public static let second: UInt32 = 2
-    /// Wire version 3 and journal schema 7: work in rows, nonces of effects, flows, forms of kinds, zones, recoveries,
-    /// operators' acts and traces.
-    public static let third: UInt32 = 3
-    /// Wire version 4 and journal schema 8: erasures in rows, ids compared as bytes, retained history for new replicas,
-    /// and idempotency keys in the order of the log, for a time that each kind chooses.
-    public static let fourth: UInt32 = 4
-    /// Wire version 7 and journal schema 9: tagged kinds and atomic requests. Wire versions 5 and 6 added nothing that
-    /// is stored, so no cluster has them as its floor.
-    public static let seventh: UInt32 = 7
-    /// Wire version 8: the kind that stores consumers' pauses, which older nodes cannot serve.
-    public static let eighth: UInt32 = 8
-    /// Wire version 9 and journal schema 10: a tombstone has the time of its erasure.
+    package static let second: UInt32 = 2
+    package static let third: UInt32 = 3
+    package static let fourth: UInt32 = 4
+    package static let seventh: UInt32 = 7
+    package static let eighth: UInt32 = 8
     package static let ninth: UInt32 = 9
-    /// The oldest version that this program writes and sends.
-    public static let oldest: UInt32 = second
-    public static let newest: UInt32 = ninth
-    /// A wire version that only adds messages may be newer than the newest floor.
-    package static let newestOnWire: UInt32 = ninth
+    /// The oldest version that this program writes and sends, which is the newest of the previous release. A cluster
+    /// with a lower floor rises to it at its start.
+    public static let oldest: UInt32 = 9
+    public static let newest: UInt32 = 10
 
-    /// The highest floor that a node with this wire version supports.
-    package static func floor(ofWireVersion version: UInt16) -> UInt32 {
-        min(UInt32(version), version >= seventh ? newest : fourth)
+    /// The releases whose newest wire version this is, for messages.
+    package static func releases(withVersion version: UInt16) -> String {
+        let names = ["0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7 or 0.8", "0.9 or 0.10", "0.11", "0.12"]
+        return names.indices.contains(Int(version) - 1) ? "release \(names[Int(version) - 1])" : "a later release"
     }
 }
 

@@ -397,7 +397,7 @@ extension Request {
     /// The request without what this version of the wire protocol lacks; nil if the version is not supported, or
     /// the request would then mean something else.
     public func spoken(in version: UInt16) -> Request? {
-        guard version < FormatVersion.newestOnWire else { return self }
+        guard version < FormatVersion.newest else { return self }
         guard version >= (isAtomic ? FormatVersion.atomicRequests : FormatVersion.oldest) else { return nil }
         switch self {
         case .shard(let question):

@@ -194,7 +194,7 @@ extension Engine {
             request = request.traced(by: spans?.startUntilAnswer("forward", of: pending) ?? parent)
         }
         let version = peers[target]?.version ?? UInt16(FormatVersion.oldest)
-        if version < FormatVersion.newestOnWire {
+        if version < FormatVersion.newest {
             if case .shard(let question) = request, let refusal = question.refusal(in: version) {
                 return forwardedReply(id, .failed(refusal), from: target)
             }

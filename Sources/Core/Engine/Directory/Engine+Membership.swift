@@ -67,17 +67,30 @@ extension Engine {
         return directory.isFounded && directory.member(node) != nil
     }
 
-    /// Whether the cluster still has the format of release 0.1, which this program does not write. Then this node
-    /// serves no shard and stores no state: a member that runs 0.2 would not recognize retries of commands in the newer
-    /// format.
+    /// Whether the cluster still has a format that this program does not write. Then this node serves no shard and
+    /// stores no state, because a member may be unable to read what it would write.
     var needsMigration: Bool { directory.map { $0.isFounded && $0.formatFloor < FormatVersion.oldest } ?? false }
+
+    /// A coordinator of the previous release raises the floor only while all members are up.
+    var migrationProblem: Problem? {
+        guard needsMigration, let floor = directory?.formatFloor else { return nil }
+        var problem = Problem(
+            .kindUnserved, nodes: [node],
+            "node \(node) serves no shard until the cluster has risen from format \(floor) to \(FormatVersion.oldest)")
+        problem.advice = Self.migrationAdvice
+        return problem
+    }
+
+    private static let migrationAdvice =
+        "Start or remove the members that are down, and upgrade those that run a release before 0.11. Or start this "
+        + "node with 0.11 again, and run `holdfast cluster finalize` when all members are up."
 
     /// Asks the coordinator to raise the floor.
     func migrateFormat() {
         guard needsMigration else { return }
         notice(
-            "migrates the cluster from the format of release 0.1",
-            detail: "nodes of 0.1 are refused afterwards. If this line repeats, upgrade the other nodes")
+            "raises the cluster to format \(FormatVersion.oldest) before it serves shards",
+            detail: "If this line repeats: " + Self.migrationAdvice)
         let command = DirectoryMachine.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
         dispatch(OpenRequest(request: .cluster(.directory(command)), origin: .none, arrived: now))
     }

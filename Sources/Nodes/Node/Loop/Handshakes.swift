@@ -11,19 +11,19 @@ extension NodeLoop {
             return .reject(Rejection(.notReady, "this node is still checking its seeds"))
         }
         let isPeer = hello.role == .peerMain || hello.role == .peerBulk
-        // Before the version: a node of release 0.2 that a recovery gave up stops only on this rejection.
+        // Before the version, because a node that a recovery gave up must stop instead of being upgraded.
         if isPeer, hello.identity.node.map(engine.lineage.contains) ?? false, let rejection = meet(hello.identity) {
             return .reject(rejection)
         }
-        // A node or client that cannot read what this cluster writes is rejected.
+        // A node that cannot read what this cluster writes is rejected.
         let floor = engine.formatFloor
-        let oldest = hello.role == .client ? FormatVersion.oldest : floor
-        guard UInt32(hello.versions.upperBound) >= oldest else {
+        guard hello.role == .client || UInt32(hello.versions.upperBound) >= floor else {
             return .reject(
                 Rejection(
                     .version,
-                    "this cluster runs on format \(floor), which was finalized; the other side knows formats up to "
-                        + "\(hello.versions.upperBound): upgrade it"))
+                    "this cluster was finalized to format \(floor) by "
+                        + "\(FormatVersion.releases(withVersion: UInt16(clamping: floor))), and the other node runs "
+                        + "\(FormatVersion.releases(withVersion: hello.versions.upperBound)): upgrade it"))
         }
         guard isPeer else { return .welcome }
         guard let node = hello.identity.node, node != engine.node else {

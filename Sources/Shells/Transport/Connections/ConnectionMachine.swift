@@ -78,14 +78,7 @@ struct ConnectionMachine: Sendable {
         guard case .hello(let hello) = message else { return rejectMalformed("the handshake begins with a response") }
         let ours = WireVersion.supported
         guard hello.versions.overlaps(ours) else {
-            let advice =
-                hello.versions.upperBound < ours.lowerBound
-                ? "upgrade the other side to Holdfast 0.2 first, or stop all nodes and start them with this version"
-                : "upgrade this node"
-            let rejection = Rejection(
-                .version,
-                "this node speaks protocol versions \(ours.lowerBound) to \(ours.upperBound), the other side "
-                    + "\(hello.versions.lowerBound) to \(hello.versions.upperBound); \(advice)")
+            let rejection = Rejection(unsupported: hello.versions)
             return fail(.rejectedHere(rejection), answer: rejection)
         }
         state = .deciding(version: min(ours.upperBound, hello.versions.upperBound))

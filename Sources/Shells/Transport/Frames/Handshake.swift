@@ -3,7 +3,7 @@ public import HoldfastPrimitives
 /// The versions of the wire protocol that this build speaks.
 public enum WireVersion {
     /// See `docs/reference/wire-protocol.md`.
-    public static let supported: ClosedRange<UInt16> = UInt16(FormatVersion.oldest)...UInt16(FormatVersion.newestOnWire)
+    public static let supported: ClosedRange<UInt16> = UInt16(FormatVersion.oldest)...UInt16(FormatVersion.newest)
 }
 
 /// Identifies a side of a connection in the handshake.
@@ -175,5 +175,21 @@ public struct Rejection: Hashable, Sendable {
     public init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
+    }
+
+    /// For a side that speaks none of the versions of this build.
+    init(unsupported versions: ClosedRange<UInt16>) {
+        let ours = WireVersion.supported
+        let previous = FormatVersion.releases(withVersion: ours.lowerBound)
+        let advice =
+            versions.upperBound < ours.lowerBound
+            ? "Upgrade the older side to \(previous) first, or stop all nodes and start them with the newer release"
+            : "Upgrade the older side, one release at a time"
+        self.init(
+            .version,
+            "this node runs \(FormatVersion.releases(withVersion: ours.upperBound)) (protocol versions "
+                + "\(ours.lowerBound) to \(ours.upperBound)), and cannot work with "
+                + "\(FormatVersion.releases(withVersion: versions.upperBound)) (protocol versions "
+                + "\(versions.lowerBound) to \(versions.upperBound)). \(advice)")
     }
 }
