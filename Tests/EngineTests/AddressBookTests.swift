@@ -65,7 +65,7 @@ extension AddressBookTests {
     @Test func `a node that is no member any more does not count as connected`() throws {
         let node = try LoneNode()
         node.turn { $0.learnPeers([EngineOutputs.PeerAddress(node: NodeID(2), address: "b:1")]) }
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 3) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         #expect(node.engine.health.peersConnected == 1)
         node.turn { $0.learnPeers([]) }
         #expect(node.engine.health.peersConnected == 0)

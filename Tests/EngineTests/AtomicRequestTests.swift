@@ -146,18 +146,4 @@ import Testing
     @Test func `a kind without tags is rejected`() throws {
         #expect(try send([a, b], key: "k", to: try LoneNode()) == "kind-not-tagged")
     }
-
-    @Test(arguments: [6, 7] as [UInt16])
-    func `an older client cannot choose a shard of a tagged kind`(version: UInt16) throws {
-        let node = try LoneNode(isTagged: true)
-        var frame = ByteWriter()
-        frame.write(UInt64(1))
-        frame.write(Request.shard(ShardQuestion(kind: "counter", shard: 0, .read(.status))))
-        try node.turnThrowing { engine in
-            engine.clientConnected(ClientID(1), name: nil, version: version)
-            try engine.received(frame.bytes, from: ClientID(1))
-        }
-        let reply = String(decoding: try #require(node.clientFrames.last), as: UTF8.self)
-        #expect(reply.contains("Upgrade the client") == (version == 6))
-    }
 }

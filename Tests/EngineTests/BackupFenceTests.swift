@@ -23,11 +23,11 @@ import Testing
     private func hold(_ cut: UInt64, _ milliseconds: UInt32 = 1_000) -> Request {
         .cluster(
             .replica(
-                ReplicaInquiry(node: NodeID(1), group: group, question: .hold(cut: cut, milliseconds: milliseconds))))
+                ReplicaInquiry(node: NodeID(1), group: group, .fence(backup: cut, milliseconds: milliseconds))))
     }
 
     private func release(_ cut: UInt64) -> Request {
-        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: group, question: .release(cut: cut))))
+        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: group, .liftFence(backup: cut))))
     }
 
     private func index(_ response: Response?) -> LogIndex? {

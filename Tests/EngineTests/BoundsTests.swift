@@ -27,12 +27,12 @@ import Testing
 
     private func hold(_ cut: UInt64) -> Request {
         .cluster(
-            .replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), question: .hold(cut: cut, milliseconds: 5_000)))
+            .replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), .fence(backup: cut, milliseconds: 5_000)))
         )
     }
 
     private func release(_ cut: UInt64) -> Request {
-        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), question: .release(cut: cut))))
+        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), .liftFence(backup: cut))))
     }
 
     private func frame(_ requests: [Request]) -> [UInt8] {

@@ -134,8 +134,9 @@ import Testing
             return !outputs.reads.isEmpty
         }
         cluster.loses = { _, _ in true }
-        let erasure = ShardQuestion.Topic.erase(Self.id, traces: Array(#"{"through":\#(last.rawValue)}"#.utf8))
-        _ = cluster.ask(.shard(ShardQuestion(kind: Counter.kind, shard: 0, topic: erasure)), at: engine.node)
+        let erasure = ErasureRequest(entity: Self.id, traces: Array(#"{"through":\#(last.rawValue)}"#.utf8))
+        _ = cluster.ask(
+            .shard(ShardQuestion(kind: Counter.kind, shard: 0, .operation(.erase(erasure)))), at: engine.node)
         try cluster.pass(.milliseconds(50))
         let token = cluster.ask(add, at: engine.node)
         cluster.loses = { _, _ in false }

@@ -54,7 +54,7 @@ import Testing
             node.ask(
                 .shard(
                     ShardQuestion(
-                        kind: Shop.kind, shard: 0, topic: .work(after: 0, isParkedOnly: false),
+                        kind: Shop.kind, shard: 0, .read(.work(after: 0, isParkedOnly: false)),
                         consistency: .linearizable))))
     }
 
@@ -130,7 +130,7 @@ import Testing
         let token = node.ask(
             .shard(
                 ShardQuestion(
-                    kind: Shop.kind, shard: 0, topic: .settle(work: run.work, isDropped: false),
+                    kind: Shop.kind, shard: 0, .operation(.settle(work: run.work, isDropped: false)),
                     consistency: .linearizable)))
         end(node.effects.last!, .done, on: node)
         try node.pass(.seconds(5)) { node.responses[token] != nil && node.effects.last?.work == 1 }

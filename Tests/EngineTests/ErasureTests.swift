@@ -30,11 +30,11 @@ import Testing
         return try #require(cluster.responses[token])
     }
 
-    private func question(_ topic: ShardQuestion.Topic) -> Request {
-        .shard(ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic: topic))
+    private func question(_ topic: ShardQuestion.Content) -> Request {
+        .shard(ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic))
     }
 
-    private func document<Value: Decodable>(_ topic: ShardQuestion.Topic) throws -> Value {
+    private func document<Value: Decodable>(_ topic: ShardQuestion.Content) throws -> Value {
         guard case .document(let body) = try answer(question(topic)) else { throw LoneNode.Unanswered() }
         return try JSON.decode(Value.self, from: body)
     }
@@ -45,16 +45,16 @@ import Testing
         guard case .committed = try answer(.command(command)) else { throw LoneNode.Unanswered() }
     }
 
-    private func erasure() throws -> ShardQuestion.Topic {
-        let traces: ShardMachine.Traces = try document(.traces(of: entity))
-        return .erase(entity, traces: try JSON.encode(traces))
+    private func erasure() throws -> ShardQuestion.Content {
+        let traces: ShardMachine.Traces = try document(.read(.traces(of: entity)))
+        return .operation(.erase(ErasureRequest(entity: entity, traces: try JSON.encode(traces))))
     }
 
     @Test(arguments: [true, false]) func `a change that is proposed and not confirmed has an unknown outcome`(
         isErasure: Bool
     ) throws {
         try send(isErasure ? "sold" : "sell", isErasure ? "{}" : #"{"isTold":true}"#)
-        let topic = isErasure ? try erasure() : .settle(work: 1, isDropped: true)
+        let topic = isErasure ? try erasure() : .operation(.settle(work: 1, isDropped: true))
         cluster.loses = { _, message in if case .raft = message { true } else { false } }
         guard case .failed(let failure) = try answer(question(topic), within: .seconds(3)) else {
             throw LoneNode.Unanswered()
@@ -86,7 +86,7 @@ import Testing
         throws
     {
         try send("sold")
-        var request = ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, topic: try erasure())
+        var request = ShardQuestion(kind: EffectTests.Shop.kind, shard: 0, try erasure())
         guard case .operation(.erase(var conditional)) = request.content else { throw LoneNode.Unanswered() }
         conditional.expectedRevision = 1
         request.content = .operation(.erase(conditional))
@@ -109,7 +109,8 @@ import Testing
         let command = EntityCommand(
             kind: EffectTests.Shop.kind, entity: other, name: "sold", payload: Array("{}".utf8), request: nil)
         _ = try answer(.command(command))
-        guard case .erase(_, let position) = try erasure() else { throw LoneNode.Unanswered() }
+        guard case .operation(.erase(let begun)) = try erasure() else { throw LoneNode.Unanswered() }
+        let position = begun.traces
         let hashes = Array(1...UInt64(80_000))
         cluster.performs = { [entity] engine, outputs in
             for read in outputs.reads {
@@ -119,7 +120,9 @@ import Testing
             }
             return !outputs.reads.isEmpty
         }
-        let tokens = [entity, other].map { cluster.ask(question(.erase($0, traces: position))) }
+        let tokens = [entity, other].map {
+            cluster.ask(question(.operation(.erase(ErasureRequest(entity: $0, traces: position)))))
+        }
         try cluster.pass(.milliseconds(50))
         #expect(tokens.allSatisfy { cluster.responses[$0] == nil })
         try cluster.pass(.milliseconds(50))
@@ -165,10 +168,10 @@ import Testing
         let receipt: ErasureReceipt = try document(erasure())
         func progress() throws -> ErasureProgress {
             for _ in 1...3 {
-                let _: ErasureProgress = try document(.erasure(at: receipt.index))
+                let _: ErasureProgress = try document(.read(.erasureProgress(at: receipt.index)))
                 try cluster.pass(.milliseconds(200))
             }
-            return try document(.erasure(at: receipt.index))
+            return try document(.read(.erasureProgress(at: receipt.index)))
         }
         let held = try progress()
         #expect(held.clean == [NodeID(1), NodeID(3)] && held.pending.map { $0.reason.contains("sqlite3") } == [true])
@@ -184,7 +187,7 @@ import Testing
         let follower = try #require(cluster.engines.last { $0.replica(GroupID(1))?.servingTerm == nil })
         follower.diskReported(isFull: true)
         try cluster.pass(.seconds(2))
-        let progress: ErasureProgress = try document(.erasure(at: receipt.index))
+        let progress: ErasureProgress = try document(.read(.erasureProgress(at: receipt.index)))
         #expect(progress.pending.contains { $0.node == follower.node && $0.reason.contains("disk is full") })
     }
 
@@ -195,7 +198,7 @@ import Testing
         cluster.kill(away.rawValue)
         try send("sold")
         let receipt: ErasureReceipt = try document(erasure())
-        let progress: ErasureProgress = try document(.erasure(at: receipt.index))
+        let progress: ErasureProgress = try document(.read(.erasureProgress(at: receipt.index)))
         #expect(progress.pending.contains { $0.node == away && $0.reason.contains("may have had a replica") })
     }
 

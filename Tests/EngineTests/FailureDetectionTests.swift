@@ -15,7 +15,7 @@ import Testing
 
     @Test func `a silent peer is suspected once, but not for the time that this process was paused`() {
         let peer = PeerState()
-        #expect(!peer.connected(startCounter: 1, version: 3) && !peer.heard(now: at(0)))
+        #expect(!peer.connected(startCounter: 1, version: 10) && !peer.heard(now: at(0)))
         peer.resumed(now: at(5_000))
         let suspicions = [5_600, 5_601, 5_700].map { peer.suspect(ifSilentFor: .milliseconds(600), now: at($0)) }
         #expect(suspicions == [false, true, false])
@@ -24,11 +24,11 @@ import Testing
 
     @Test func `a restarted peer must report its kinds again`() {
         let peer = PeerState()
-        _ = peer.connected(startCounter: 1, version: 3)
+        _ = peer.connected(startCounter: 1, version: 10)
         peer.runs(ProgramReport(kinds: [.init(name: "counter", version: 1), .init(name: "order", version: 3)]))
-        #expect(!peer.connected(startCounter: 1, version: 3))
+        #expect(!peer.connected(startCounter: 1, version: 10))
         #expect(peer.kinds == ["counter", "order"] && peer.versions == ["counter": 1, "order": 3])
-        #expect(peer.connected(startCounter: 2, version: 3) && peer.kinds == nil)
+        #expect(peer.connected(startCounter: 2, version: 10) && peer.kinds == nil)
     }
 
     private let noLeader = [ProblemType.noOwner.headline(nodes: [])]

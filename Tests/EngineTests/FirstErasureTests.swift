@@ -57,7 +57,8 @@ import Testing
     /// - Returns: the number of ticks until the erasure is acknowledged.
     private func erase(_ id: String, eachTick: (Int) throws -> Void = { _ in }) throws -> Int {
         let traces = try JSON.encode(ShardMachine.Traces(through: 0, entries: [], keys: [], first: .zero))
-        let question = ShardQuestion(kind: Counter.kind, shard: 0, topic: .erase(Array(id.utf8), traces: traces))
+        let question = ShardQuestion(
+            kind: Counter.kind, shard: 0, .operation(.erase(ErasureRequest(entity: Array(id.utf8), traces: traces))))
         let token = cluster.ask(.shard(question), at: try leader())
         try cluster.deliver()
         var ticks = 0

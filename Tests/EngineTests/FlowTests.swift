@@ -55,8 +55,8 @@ import Testing
         var ids: [String] = []
         var groups: [GroupID] = []
 
-        init(version: UInt32 = FormatVersion.newest, settings: EngineSettings = EngineSettings()) throws {
-            cluster = try ThreeEngines(KindRuntime(Post.self), shards: 3, version: version, settings: settings)
+        init(settings: EngineSettings = EngineSettings()) throws {
+            cluster = try ThreeEngines(KindRuntime(Post.self), shards: 3, settings: settings)
             for engine in cluster.engines {
                 let group = try #require(engine.replicas.first { $0.isShard && $0.servingTerm != nil }).group
                 let names = (0..<100).map(String.init)
@@ -113,12 +113,11 @@ import Testing
 
     // MARK: Order
 
-    @Test(arguments: [FormatVersion.newest, FormatVersion.pipelinedMessages - 1])
-    func `messages to one receiver share their flushes, unless a node is older`(version: UInt32) throws {
-        let stage = try Stage(version: version)
+    @Test func `messages to one receiver share their flushes`() throws {
+        let stage = try Stage()
         stage.cluster.batches = 0
         try stage.send(200)
-        #expect((stage.cluster.batches < 30) == (version >= FormatVersion.pipelinedMessages))
+        #expect(stage.cluster.batches < 30)
         #expect(try stage.state(1).received == (0..<200).filter { $0 != 13 })
         #expect(try stage.state(0).noted == Array(0..<200))
     }

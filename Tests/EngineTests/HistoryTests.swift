@@ -34,7 +34,7 @@ import Testing
 
     @Test func `only a few pages of lists run at a time, and the others follow in their order`() throws {
         let node = try LoneNode()
-        let list = Request.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(EntitySelection(limit: 1))))
+        let list = Request.shard(ShardQuestion(kind: "counter", shard: 0, .read(.entities(EntitySelection(limit: 1)))))
         let callers = (0..<JournalReads.listsMax + 3).map { _ in node.ask(list) }
         func running() -> [UInt64] { node.engine.reads.tokens(where: \.isList) }
         for (position, caller) in callers.enumerated() {
@@ -57,7 +57,7 @@ import Testing
 
     @Test func `a forwarded page that expires reports overload, and another read a timeout`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
-        let page = Request.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(EntitySelection(limit: 1))))
+        let page = Request.shard(ShardQuestion(kind: "counter", shard: 0, .read(.entities(EntitySelection(limit: 1)))))
         let history = Request.history(
             EntityHistory(kind: "counter", entity: [97], after: 0, from: .zero, limit: 1, consistency: .linearizable))
         // These engines have no journals, so no read ends. Two of them pass the requests on.
@@ -70,7 +70,7 @@ import Testing
     @Test func `pages of lists wait in order, and one is dropped if its caller has left`() throws {
         let node = try LoneNode()
         let pages = (0..<JournalReads.listsMax + 2).map { _ in
-            node.ask(.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(EntitySelection(limit: 1)))))
+            node.ask(.shard(ShardQuestion(kind: "counter", shard: 0, .read(.entities(EntitySelection(limit: 1))))))
         }
         let (gone, last) = (pages[JournalReads.listsMax], pages[JournalReads.listsMax + 1])
         node.engine.isAwaited = { $0 != gone }

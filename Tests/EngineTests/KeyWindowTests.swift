@@ -43,28 +43,26 @@ import Testing
         #expect(node.responses[101]?.isReplayed == false && node.responses[102]?.isReplayed == true)
     }
 
-    @Test(arguments: [3, 4] as [UInt16]) func `only clients and peers of wire version 4 get the mark`(version: UInt16)
-        throws
-    {
+    @Test func `clients and peers get the mark of a replayed response`() throws {
         let node = try LoneNode()
         _ = node.ask(increment("a"))
         var frame = ByteWriter()
         frame.write(UInt64(1))
         frame.write(increment("a"))
         try node.turnThrowing {
-            $0.clientConnected(ClientID(1), name: nil, version: version)
+            $0.clientConnected(ClientID(1))
             try $0.received(frame.bytes, from: ClientID(1))
         }
         var reader = ByteReader(Array(try #require(node.clientFrames.last).dropFirst(8)))
-        #expect(try reader.readResponse().isReplayed == (version == 4))
+        #expect(try reader.readResponse().isReplayed)
 
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, version: UInt32(version))
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
         let other = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm == nil })
         cluster.ask(increment("a"), at: other.node)
         try cluster.deliver()
         let token = cluster.ask(increment("a"), at: other.node)
         try cluster.deliver()
-        #expect(cluster.responses[token]?.isReplayed == (version == 4))
+        #expect(cluster.responses[token]?.isReplayed == true)
     }
 
     @Test func `a window that any node is given reaches every replica, and outlasts the owner`() throws {

@@ -65,7 +65,7 @@ import Testing
         _ = node.ask(increment("a", key: "k"))
         func isActive() -> Bool { node.engine.activeReplicas.contains { $0 === replica } }
         try node.pass(.seconds(20)) { !isActive() }
-        let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, question: .remake([Array("a".utf8)]))
+        let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, .rebuild([Array("a".utf8)]))
         _ = node.ask(.cluster(.replica(inquiry)))
         #expect(isActive() && replica.hasBusyParts)
     }
@@ -77,7 +77,7 @@ import Testing
         _ = node.ask(increment("a", key: "k"))
         let events = EventRun(Array(#"[{"incremented":{"by":1}}]"#.utf8), of: 1)
         node.stored.state = StoredState(events: [events], insteadOf: StoredState(revision: 1, state: []))
-        let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, question: .remake([Array("a".utf8)]))
+        let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, .rebuild([Array("a".utf8)]))
         for isUnchanged in [false, true] {
             let token = node.ask(.cluster(.replica(inquiry)))
             #expect((node.responses[token] != nil) == isUnchanged, "only a changed entity waits for a tick")
@@ -113,7 +113,7 @@ import Testing
             #expect(zip(shards, before).allSatisfy { $0.checkpoints.written > $1 })
         }
         let last = try #require(shards.max { $0.checkpoints.written < $1.checkpoints.written })
-        let inquiry = ReplicaInquiry(node: NodeID(1), group: last.group, question: .remake([entities[last.group]!]))
+        let inquiry = ReplicaInquiry(node: NodeID(1), group: last.group, .rebuild([entities[last.group]!]))
         let token = node.ask(.cluster(.replica(inquiry)))
         try node.pass(.milliseconds(250)) { node.responses[token] != nil }
         _ = try node.document(token) as RebuildReport

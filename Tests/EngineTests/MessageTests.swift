@@ -115,19 +115,6 @@ import Testing
         #expect(try node.send(Relay.Begin.fax) == nil && node.effects.last?.effect == "fax")
         #expect(try node.send(Relay.Pass(hops: 1)) == nil && node.backlogs.last?.count == 0)
     }
-
-    @Test(arguments: [WorkFilter.outbox, .timers(of: "a"), .flow(of: "ä", LogIndex(7))])
-    func `a work filter is sent only to nodes that support it`(filter: WorkFilter) throws {
-        let plain = ShardQuestion(kind: "relay", shard: 0, topic: .work(after: 3, isParkedOnly: false))
-        let question = ShardQuestion(
-            kind: "relay", shard: 0, .read(.work(after: 3, isParkedOnly: false, filter: filter)))
-        for (version, expected) in [(UInt16(2), plain), (3, question)] {
-            var writer = ByteWriter()
-            writer.write(try #require(Request.shard(question).spoken(in: version)), version: version)
-            var reader = ByteReader(writer.bytes)
-            #expect(try reader.readRequest() == .shard(expected))
-        }
-    }
 }
 
 extension LoneNode {

@@ -52,8 +52,8 @@ import Testing
         /// Not node 1, which all requests go through.
         var follower: NodeID { cluster.engines.last { $0 !== owner }!.node }
 
-        init(_ runtime: KindRuntime, events count: Int = 2, version: UInt32 = FormatVersion.newest) throws {
-            (cluster, kind) = (try ThreeEngines(runtime, shards: 1, version: version), runtime.name)
+        init(_ runtime: KindRuntime, events count: Int = 2) throws {
+            (cluster, kind) = (try ThreeEngines(runtime, shards: 1), runtime.name)
             cluster.performs = { [unowned self] in perform($1, on: $0) }
             for _ in 0..<count {
                 cluster.ask(.command(EntityCommand(kind: kind, entity: id, name: "add", payload: [], request: nil)))
@@ -92,7 +92,7 @@ import Testing
 
         func rebuild(on node: NodeID) throws -> RebuildReport {
             let token = cluster.ask(
-                .cluster(.replica(ReplicaInquiry(node: node, group: group, question: .remake([id])))))
+                .cluster(.replica(ReplicaInquiry(node: node, group: group, .rebuild([id])))))
             try cluster.deliver()
             while cluster.responses[token] == nil { try cluster.pass(.milliseconds(50)) }
             guard case .document(let body)? = cluster.responses[token] else { throw LoneNode.Unanswered() }
@@ -159,13 +159,6 @@ import Testing
         try nodes.awaitComparison()
         try nodes.awaitComparison()
         #expect(!nodes.isQuarantined)
-    }
-
-    @Test func `element order is ignored among nodes that speak wire version 3`() throws {
-        let nodes = try Nodes(KindRuntime(List.self), version: FormatVersion.third)
-        try nodes.reorder()
-        try nodes.awaitComparison()
-        #expect(nodes.owner.tally.statesCompared == 1 && nodes.owner.tally.statesDiffering == 0)
     }
 
     @Test func `equal states that are written in different orders are not quarantined`() throws {

@@ -26,8 +26,8 @@ import Testing
         struct Ring: Command { func decide(_: Alarm) -> Decision<Event, Done> { Decision(.rang) } }
     }
 
-    private func cluster(shards: Int = 150, version: UInt32 = FormatVersion.newest) throws -> ThreeEngines {
-        try ThreeEngines(KindRuntime(Alarm.self), shards: shards, version: version)
+    private func cluster(shards: Int = 150) throws -> ThreeEngines {
+        try ThreeEngines(KindRuntime(Alarm.self), shards: shards)
     }
 
     /// Sends the command to 100 entities in one turn.
@@ -183,9 +183,8 @@ import Testing
         #expect(!cluster.engines[0].coordinator.isAtRest)
     }
 
-    @Test(arguments: [2, FormatVersion.third])
-    func `lost reports are repeated, and version 2 gets no digests`(version: UInt32) throws {
-        let cluster = try cluster(shards: 30, version: version)
+    @Test func `lost reports are repeated`() throws {
+        let cluster = try cluster(shards: 30)
         cluster.loses = { _, message in if case .report = message { true } else { false } }
         try send("ring", to: cluster)
         try cluster.pass(.seconds(1))
@@ -196,7 +195,7 @@ import Testing
         let hasDigests = cluster.frames.joined().contains {
             if case .reportDigest = $0.controlMessage { true } else { false }
         }
-        #expect(hasDigests == (version > 2))
+        #expect(hasDigests)
     }
 
     @Test func `a control message that only a newer program knows is ignored, and the frame is read on`() throws {

@@ -11,15 +11,16 @@ import Testing
     private let questions = [
         ShardQuestion(
             kind: "counter", shard: 7,
-            topic: .entities(EntitySelection(after: [97], prefix: [98], condition: "1", limit: 9))),
+            .read(.entities(EntitySelection(after: [97], prefix: [98], condition: "1", limit: 9)))),
         ShardQuestion(
-            kind: "counter", shard: 0, topic: .events(EventSelection(start: .oldest, limit: 1)), consistency: .local),
+            kind: "counter", shard: 0, .read(.events(EventSelection(start: .oldest, limit: 1))), consistency: .local),
         ShardQuestion(
-            kind: "counter", shard: 0, topic: .events(EventSelection(start: .end, limit: 1, types: ["a", "b"]))),
+            kind: "counter", shard: 0, .read(.events(EventSelection(start: .end, limit: 1, types: ["a", "b"])))),
         ShardQuestion(
             kind: "counter", shard: 0,
-            topic: .events(
-                EventSelection(start: .after(LogCursor(index: LogIndex(5), term: Term(3), passed: 2)), limit: 1))),
+            .read(
+                .events(
+                    EventSelection(start: .after(LogCursor(index: LogIndex(5), term: Term(3), passed: 2)), limit: 1)))),
     ]
 
     @Test func `shard questions survive a round trip, and are refused when truncated`() throws {

@@ -15,8 +15,8 @@ import Testing
         case leader, follower, otherFollower
     }
 
-    private func cluster(shards: Int? = 1, version: UInt32 = FormatVersion.newest) throws -> ThreeEngines {
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: shards, version: version)
+    private func cluster(shards: Int? = 1) throws -> ThreeEngines {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: shards)
         cluster.loadsNewEntities()
         return cluster
     }
@@ -95,18 +95,6 @@ import Testing
             try cluster.pass(.milliseconds(500))
             #expect(try outcomes(of: increment("a"), in: cluster) == ["waits"])
         }
-    }
-
-    @Test func `an older node gets the refusal without its field, and with the pause that it looks for`() throws {
-        let cluster = try cluster(version: FormatVersion.cannotCommit - 1)
-        let nodes = try nodes(of: cluster)
-        cluster.stalled = Set(nodes.dropFirst())
-        _ = try keepBusy(cluster, seconds: 6)
-        let token = cluster.ask(increment("a"), at: nodes[1])
-        try cluster.deliver()
-        var expected = RequestFailure.notCommitting("counter/0")
-        expected.failure.retryAfterMilliseconds = 1_000
-        #expect(cluster.responses[token] == .failed(expected))
     }
 
     @Test func `a leader that cannot commit still serves reads of unchanged entities`() throws {

@@ -39,7 +39,7 @@ import Testing
     {
         let node = try LoneNode()
         node.trialsTakeTime = true
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         let engine = node.engine
         engine.forward(passOn(command("k"), at: node), to: NodeID(2), of: GroupID(1))
         #expect(try passedOn(node).attempt == .first)
@@ -48,7 +48,7 @@ import Testing
             Issue.record("\(String(describing: node.responses[99]))")
             return
         }
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 2, version: 2) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 2, version: 10) }
         engine.forward(passOn(command("k"), at: node), to: NodeID(2), of: GroupID(1))
         #expect(try passedOn(node).attempt == .afterLoss)
         engine.forward(passOn(command("other", by: 2), at: node), to: NodeID(2), of: GroupID(1))
@@ -245,7 +245,7 @@ import Testing
     {
         let node = try LoneNode()
         node.trialsTakeTime = true
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         node.engine.forward(passOn(query(), at: node), to: NodeID(2), of: GroupID(1))
         node.turn { $0.peerDisconnected(NodeID(2)) }
         let token = node.ask(query())
@@ -260,10 +260,9 @@ import Testing
         #expect(node.onTrial == nil)
     }
 
-    @Test(arguments: [UInt16(2), 3])
-    func `a query that is forwarded after a loss is marked as a retry`(version: UInt16) throws {
+    @Test func `a query that is forwarded after a loss is marked as a retry`() throws {
         let node = try LoneNode()
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: version) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         node.engine.crashGuard.heard(.suspect(try execution(query())), from: NodeID(2), now: node.engine.now)
         node.engine.forward(passOn(query(), at: node), to: NodeID(2), of: GroupID(1))
         var reader = ByteReader(node.engine.peers[NodeID(2)]!.main.bytes)
@@ -352,7 +351,7 @@ import Testing
     @Test func `the request that a peer's last process was executing gets a trial, from any caller`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         var frame = ByteWriter(reserving: 64)
         frame.write(PeerMessage.crashNotice(.started(last: try execution(query()))))
         try node.engine.received(frame.bytes, from: NodeID(2))
@@ -364,7 +363,7 @@ import Testing
         let node = try LoneNode()
         node.turn(after: .seconds(31)) { $0.tick() }
         node.trialsTakeTime = true
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
+        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         var frame = ByteWriter(reserving: 64)
         frame.write(PeerMessage.crashNotice(.leaving))
         try node.engine.received(frame.bytes, from: NodeID(2))

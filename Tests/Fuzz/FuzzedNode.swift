@@ -47,7 +47,7 @@ final class FuzzedNode {
 
     /// Reads frames, each preceded by its sender and length.
     func take(_ bytes: [UInt8]) throws {
-        try turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
+        try turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 10) }
         var rest = bytes[...]
         var problem: MalformedBytes?
         while rest.count >= 3 {

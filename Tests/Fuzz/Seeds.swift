@@ -162,7 +162,7 @@ extension FuzzTarget {
                 request: .session(SessionRequest(client: 1, opened: 2, number: 3, acknowledgedBelow: 3)))),
         .query(
             EntityQuery(kind: "counter", entity: [65], name: "balance", payload: Array("{}".utf8), consistency: .local)),
-        .cluster(.directory(Array("{}".utf8))), .cluster(.status), .cluster(.shardMap), .cluster(.openSession),
+        .cluster(.directory(Array("{}".utf8))), .cluster(.status), .cluster(.shardMap),
         .cluster(
             .replica(
                 ReplicaInquiry(

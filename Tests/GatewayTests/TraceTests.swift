@@ -86,14 +86,13 @@ import Tracing
         #expect(journal.range(of: Data(#"{"traceparent":"\#(seen)"}"#.utf8)) != nil)
     }
 
-    @Test func `a traceparent travels in wire version 3 only, and an invalid one is ignored`() throws {
+    @Test func `a traceparent travels with its request, and an invalid one is ignored`() throws {
         let plain = Request.command(EntityCommand(kind: "k", entity: [97], name: "n", payload: [], request: nil))
         let traced = plain.traced(by: Traceparent(Self.parent))
         var writer = ByteWriter(reserving: 0)
         writer.write(traced)
         var reader = ByteReader(writer.bytes)
         #expect(try reader.readRequest().traceparent?.description == Self.parent)
-        #expect(traced.spoken(in: 2) == plain && traced.spoken(in: 3) == traced)
         #expect(Traceparent("01" + Self.parent.dropFirst(2) + "-more")?.description == Self.parent)
         let invalid = [
             "", "00-a-b-01", Self.parent + "-more", Self.parent.uppercased(), "ff" + Self.parent.dropFirst(2),
@@ -102,15 +101,14 @@ import Tracing
         for text in invalid { #expect(Traceparent(text) == nil) }
     }
 
-    @Test func `a tracestate travels from wire version 4 on`() throws {
+    @Test func `a tracestate travels with its request`() throws {
         let plain = Request.command(EntityCommand(kind: "k", entity: [97], name: "n", payload: [], request: nil))
         let fields = RequestFields([.init("traceparent")!: Self.parent, .init("TraceState")!: "vendor=sampled"])
         var writer = ByteWriter(reserving: 0)
         writer.write(plain.traced(by: fields.traceparent))
         var reader = ByteReader(writer.bytes)
         let read = try reader.readRequest()
-        #expect(read.spoken(in: 4)?.traceparent?.state == "vendor=sampled")
-        #expect(read.spoken(in: 3) == plain.traced(by: Traceparent(Self.parent)))
+        #expect(read.traceparent?.state == "vendor=sampled")
     }
 
     @Test func `a tracer reads a request's headers case-insensitively`() {

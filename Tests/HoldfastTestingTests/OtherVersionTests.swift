@@ -70,16 +70,15 @@ import Testing
         #expect(try coder.fieldMismatch(in: Array(#"{"a":[{"dollars":1}]}"#.utf8)) == nil)
     }
 
-    @Test(arguments: [6, 7] as [UInt16])
-    func `the version of a state is sent only in a protocol version that has it`(wire: UInt16) throws {
+    @Test func `the version of a state travels with it`() throws {
         let plain = Response.answered(
             Answered(group: GroupID(1), shard: 0, index: .zero, term: .zero, revision: 1, value: [0x31]))
         var writer = ByteWriter()
-        writer.write(plain.withStateVersion(2).spoken(in: wire))
+        writer.write(plain.withStateVersion(2))
         var reader = ByteReader(writer.bytes)
         let received = try reader.readResponse()
         let version: UInt32? = if case .answered(let answered) = received { answered.stateVersion.number } else { nil }
-        #expect(received == plain && version == (wire == 7 ? 2 : nil))
+        #expect(received == plain && version == 2)
     }
 }
 

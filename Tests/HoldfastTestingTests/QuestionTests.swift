@@ -122,13 +122,13 @@ import Testing
             try await fill(real, (1...60).map { ("c\($0)", Int64($0)) })
             // The first page of each shard ends at c3 at the latest, and a node dies before the next ones.
             let paged = counters(behind: real) { question in
-                guard case .entities(var selection) = question.topic else { return nil }
+                guard case .read(.entities(var selection)) = question.content else { return nil }
                 guard selection.after.isEmpty else {
                     await cluster.kill(0)
                     return nil
                 }
                 selection.condition = "id <= 'c3'" + selection.condition
-                let first = ShardQuestion(kind: question.kind, shard: question.shard, topic: .entities(selection))
+                let first = ShardQuestion(kind: question.kind, shard: question.shard, .read(.entities(selection)))
                 var page: EntityPage? = try? await real.channel.perform(.shard(first), timeout: real.timeout).decoded()
                 // On a busy machine, the page has ended earlier by itself.
                 if page?.next == nil { page?.next = "c3" }
@@ -231,10 +231,10 @@ import Testing
             try await fill(real, [("a", 1)])
             // Release 0.9 ignores `select` in a list of revisions.
             let older = counters(behind: real) { question in
-                guard case .entities(var selection) = question.topic else { return nil }
+                guard case .read(.entities(var selection)) = question.content else { return nil }
                 selection.select = ""
                 var question = question
-                question.topic = .entities(selection)
+                question.content = .read(.entities(selection))
                 return await real.channel.perform(.shard(question), timeout: real.timeout)
             }
             #expect(await code { try await older.prepareErasure { _ in true } } == .badExpression)
@@ -247,7 +247,10 @@ import Testing
             try await fill(real, (100..<364).map { ("c\($0)", 1) })
             let isSilent = Atomic(true)
             let erasure = try await counters(behind: real) { question in
-                guard case .erase(let id, _) = question.topic, isSilent.load(ordering: .relaxed) else { return nil }
+                guard case .operation(.erase(let erasure)) = question.content, isSilent.load(ordering: .relaxed) else {
+                    return nil
+                }
+                let id = erasure.entity
                 if id == Array("c100".utf8) { return .failed(RequestFailure(.notCommitted, .overloaded, "busy")) }
                 _ = await real.channel.perform(.shard(question), timeout: real.timeout)
                 return .failed(RequestFailure(.unknown, .timedOut, "no answer"))

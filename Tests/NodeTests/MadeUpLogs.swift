@@ -80,7 +80,7 @@ final class MadeUpLogs: ClusterAccess {
         if let code = outages.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) {
             return .failed(RequestFailure(.notCommitted, code, "an outage"))
         }
-        guard case .shard(let question) = request, case .events(let selection) = question.topic else {
+        guard case .shard(let question) = request, case .read(.events(let selection)) = question.content else {
             let kind = KindRecord(name: Counter.kind, shards: logs.count, replication: 1, firstGroup: GroupID(1))
             let map = ClusterMap(
                 cluster: UniqueID(high: 1, low: 2), node: NodeID(1), directoryIndex: 1, members: [], kinds: [kind],

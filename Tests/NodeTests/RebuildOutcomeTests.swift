@@ -17,7 +17,7 @@ import Testing
 
         func perform(_ request: Request, timeout: Duration) async -> Response {
             let response = await node.perform(request, timeout: timeout)
-            guard case .cluster(.replica(let inquiry)) = request, case .remake = inquiry.question else {
+            guard case .cluster(.replica(let inquiry)) = request, case .rebuild = inquiry.request else {
                 return response
             }
             return .failed(RequestFailure(.unknown, .timedOut, "no answer came"))

@@ -206,7 +206,7 @@ struct RetentionTests {
         while (try? await node.checkpoint(of: GroupID(1), on: node.id)) == nil {
             try await counters["c"].send(Counter.Increment(by: 1))
         }
-        let piece = ReplicaInquiry(node: node.id, group: GroupID(1), question: .checkpoint(offset: 1))
+        let piece = ReplicaInquiry(node: node.id, group: GroupID(1), .checkpoint(offset: 1))
         // Both in one turn, with less time than a second attempt needs.
         let response: Response = await withCheckedContinuation { continuation in
             node.perform(

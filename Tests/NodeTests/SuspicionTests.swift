@@ -37,7 +37,7 @@ import Testing
 
         let cluster = try await Cluster.connect(to: [members[0].address.description])
         func answerer() async throws -> [UInt8] {
-            let question = ShardQuestion(kind: Counter.kind, shard: 0, topic: .code)
+            let question = ShardQuestion(kind: Counter.kind, shard: 0, .read(.status))
             return try await cluster.perform(.shard(question), timeout: hangLimit).body()
         }
         #expect(try await answerer() == [2])

@@ -6,8 +6,8 @@ import Testing
 
 /// An operator's change has three outcomes, as a command has.
 @Suite(.queued) struct ChangeOutcomeTests {
-    private static func question(_ topic: ShardQuestion.Topic) -> Request {
-        .shard(ShardQuestion(kind: "counter", shard: 0, topic: topic))
+    private static func question(_ topic: ShardQuestion.Content) -> Request {
+        .shard(ShardQuestion(kind: "counter", shard: 0, topic))
     }
 
     private func outcomeAfterLostAttempt(of request: Request) -> RequestFailure.Outcome? {
@@ -22,15 +22,19 @@ import Testing
     }
 
     @Test(arguments: [
-        question(.erase([97], traces: [])), question(.settle(work: 1, isDropped: true)),
-        question(.activate(version: 2, isDryRun: false)), .cluster(.directory([])),
-        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), question: .remake([[97]])))),
+        question(.operation(.erase(ErasureRequest(entity: [97], traces: [])))),
+        question(.operation(.settle(work: 1, isDropped: true))),
+        question(.operation(.activate(version: 2, isDryRun: false))), .cluster(.directory([])),
+        .cluster(.replica(ReplicaInquiry(node: NodeID(1), group: GroupID(1), .rebuild([[97]])))),
     ])
     func `a change whose answer was lost may have happened`(request: Request) {
         #expect(outcomeAfterLostAttempt(of: request) == .unknown)
     }
 
-    @Test(arguments: [question(.traces(of: [97])), question(.activate(version: 2, isDryRun: true)), .cluster(.status)])
+    @Test(arguments: [
+        question(.read(.traces(of: [97]))), question(.operation(.activate(version: 2, isDryRun: true))),
+        .cluster(.status),
+    ])
     func `a question whose answer was lost has changed nothing`(request: Request) {
         #expect(outcomeAfterLostAttempt(of: request) == .notCommitted)
     }

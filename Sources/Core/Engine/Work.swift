@@ -26,13 +26,8 @@ extension Engine {
         guard replica.servingTerm != nil else { return }
         answerFlowWaiters(of: replica)
         guard mayServe(replica) else { return }
-        let items = replica.shard.takeWork(at: now, wall: time, except: suspendedWork, isPipelined: mayPipeline)
+        let items = replica.shard.takeWork(at: now, wall: time, except: suspendedWork)
         for item in items { begin(item, of: replica) }
-    }
-
-    /// An older node may own the receiver, or be asked to forward the message.
-    private var mayPipeline: Bool {
-        peers.all.allSatisfy { !$0.isConnected || $0.version >= FormatVersion.pipelinedMessages }
     }
 
     private var suspendedWork: SuspendedWork {

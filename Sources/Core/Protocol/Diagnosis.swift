@@ -6,8 +6,7 @@ extension ClusterStatus {
     /// A voter that lacks more entries than this is a problem.
     package static let voterLagMax = 10_000
 
-    /// The problems that members and shards show at this moment. Each node draws them from its own view; a client does
-    /// so for a coordinator of release 0.2.
+    /// The problems that members and shards show at this moment. Each node draws them from its own view.
     package var diagnosis: [Problem] {
         var status = self
         status.members.removeAll { $0.status == .removed }
@@ -78,10 +77,6 @@ extension ClusterStatus {
             return [Problem(.nodeUnreachable, nodes: [node], message)]
         }
         var found: [Problem] = []
-        // Newer nodes report their disks themselves.
-        if member.isDiskImpaired == true, (member.format ?? 0) < FormatVersion.diskReports {
-            found.append(Problem(.diskFull, nodes: [node], "the disk of node \(node) is full or stalled"))
-        }
         // Learners are expected to be behind. Their leader reports those that come no closer.
         let behind = shards.filter { shard in
             shard.behind.contains { $0.node == node && $0.entries > Self.voterLagMax } && shard.voters.contains(node)
@@ -118,10 +113,10 @@ extension ClusterStatus {
         if older.contains(coordinator) {
             // Every node speaks the older format with it.
             let message =
-                "an older Holdfast runs on node \(coordinator) and perhaps others, and may not report its problems"
+                "an older Holdfast runs on node \(coordinator) and perhaps others"
             found.append(Problem(.versionsDiffer, nodes: [coordinator], message))
         } else if !older.isEmpty {
-            let message = "an older Holdfast runs on \(Problem.list(nodes: older)), and may not report its problems"
+            let message = "an older Holdfast runs on \(Problem.list(nodes: older))"
             found.append(Problem(.versionsDiffer, nodes: older, message))
         }
         let reachable = reachable

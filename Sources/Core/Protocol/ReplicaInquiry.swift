@@ -56,7 +56,7 @@ package enum ReplicaRequest: Hashable, Sendable {
     case rebuild([[UInt8]])
     /// Hashes of the states after an id, in the checkpoint at an index or in the newest one (0), as a page of
     /// `StateDigests`. From wire version 4 on, it can include hashes in which the order of arrays counts.
-    case stateDigests(at: LogIndex, after: [UInt8], includesOrder: Bool)
+    case stateDigests(at: LogIndex, after: [UInt8])
     /// Answered like `status`. From wire version 4 on.
     case pauseTrimming(ReplicaInquiry.TrimPause)
 }
@@ -134,8 +134,7 @@ private enum ReplicaTag {
     static let fence: UInt8 = 5
     static let liftFence: UInt8 = 6
     static let rebuild: UInt8 = 7
-    static let stateDigests: UInt8 = 8
-    static let stateDigestsWithOrder: UInt8 = 9
+    static let stateDigests: UInt8 = 9
     static let pauseTrimming: UInt8 = 10
 }
 
@@ -168,8 +167,8 @@ extension ByteWriter {
             write(ReplicaTag.rebuild)
             write(UInt16(clamping: entities.count))
             for entity in entities.prefix(Int(UInt16.max)) { writeShort(entity) }
-        case .stateDigests(let index, let after, let includesOrder):
-            write(includesOrder ? ReplicaTag.stateDigestsWithOrder : ReplicaTag.stateDigests)
+        case .stateDigests(let index, let after):
+            write(ReplicaTag.stateDigests)
             write(index.rawValue)
             writeShort(after)
         case .pauseTrimming(let pause):
@@ -193,10 +192,7 @@ extension ByteReader {
             case ReplicaTag.fence: .fence(backup: try read(), milliseconds: try read())
             case ReplicaTag.liftFence: .liftFence(backup: try read())
             case ReplicaTag.rebuild: .rebuild(try readEntities())
-            case ReplicaTag.stateDigests:
-                .stateDigests(at: try readIndex(), after: try readShort(), includesOrder: false)
-            case ReplicaTag.stateDigestsWithOrder:
-                .stateDigests(at: try readIndex(), after: try readShort(), includesOrder: true)
+            case ReplicaTag.stateDigests: .stateDigests(at: try readIndex(), after: try readShort())
             case ReplicaTag.pauseTrimming:
                 .pauseTrimming(ReplicaInquiry.TrimPause(backup: try read(), milliseconds: try read()))
             case let other: throw MalformedBytes("inquiry \(other) is not known")

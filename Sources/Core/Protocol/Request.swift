@@ -97,8 +97,6 @@ public enum ClusterRequest: Hashable, Sendable {
     case status
     /// Members, kinds and owners: what a client needs to route.
     case shardMap
-    /// Only clients of release 0.1 sent it. Nodes refuse it.
-    case openSession
     /// A question about one node's replica of a group.
     case replica(ReplicaInquiry)
 }

@@ -8,23 +8,22 @@ private enum RequestTag {
     static let directory: UInt8 = 3
     static let status: UInt8 = 4
     static let shardMap: UInt8 = 5
-    static let openSession: UInt8 = 6
     static let history: UInt8 = 7
     static let retriedQuery: UInt8 = 8
     static let commandAtRevision: UInt8 = 9
     static let shard: UInt8 = 10
     static let commandWithCaller: UInt8 = 11
     static let replica: UInt8 = 16
-    /// Precedes another request, from wire version 3 on.
+    /// Precedes another request.
     static let traced: UInt8 = 32
-    /// Precedes a command, from wire version 4 on.
+    /// Precedes a command.
     static let firstSentAfter: UInt8 = 33
-    /// In place of `traced`, from wire version 4 on.
+    /// In place of `traced`.
     static let tracedWithState: UInt8 = 34
-    /// These precede a command, in this order and after `firstSentAfter`, from wire version 6 on.
+    /// These precede a command, in this order and after `firstSentAfter`.
     static let previousMessage: UInt8 = 35
     static let uncheckedTargets: UInt8 = 36
-    /// Directly precedes a command or a query, from wire version 7 on.
+    /// Directly precedes a command or a query.
     static let atomic: UInt8 = 37
 }
 
@@ -43,11 +42,11 @@ private enum ResponseTag {
     static let failed: UInt8 = 4
     static let document: UInt8 = 5
     static let failedWithSessionEpoch: UInt8 = 6
-    /// In place of `answered`, from wire version 7 on.
+    /// In place of `answered`.
     static let state: UInt8 = 7
-    /// In place of `failed`, from wire version 8 on.
+    /// In place of `failed`.
     static let cannotCommit: UInt8 = 8
-    /// Precedes another response, from wire version 4 on.
+    /// Precedes another response.
     static let replayed: UInt8 = 32
 }
 
@@ -61,8 +60,7 @@ extension ByteWriter {
         if let state = parent.state { writeShort(state) }
     }
 
-    /// - Parameter version: of the wire protocol; the request must be `spoken(in:)` it.
-    public mutating func write(_ request: Request, version: UInt16 = UInt16(FormatVersion.newest)) {
+    public mutating func write(_ request: Request) {
         switch request {
         case .command(let command):
             if let parent = command.traceparent { write(prefix: parent) }
@@ -106,7 +104,6 @@ extension ByteWriter {
             writeLong(body)
         case .cluster(.status): write(RequestTag.status)
         case .cluster(.shardMap): write(RequestTag.shardMap)
-        case .cluster(.openSession): write(RequestTag.openSession)
         case .history(let history):
             write(RequestTag.history)
             writeShort(history.kind)
@@ -117,7 +114,7 @@ extension ByteWriter {
             write(history.consistency)
         case .shard(let question):
             write(RequestTag.shard)
-            write(question, version: version)
+            write(question)
         case .cluster(.replica(let inquiry)):
             write(RequestTag.replica)
             write(inquiry)
@@ -216,7 +213,6 @@ extension ByteReader {
         case RequestTag.directory: return .cluster(.directory(try readLong(limit: Self.fieldBytesMax)))
         case RequestTag.status: return .cluster(.status)
         case RequestTag.shardMap: return .cluster(.shardMap)
-        case RequestTag.openSession: return .cluster(.openSession)
         case RequestTag.history:
             return .history(
                 EntityHistory(
@@ -390,47 +386,5 @@ extension Request {
             return max(question.kind.utf8.count, texts.max() ?? 0)
         case .cluster: return 0
         }
-    }
-}
-
-extension Request {
-    /// The request without what this version of the wire protocol lacks; nil if the version is not supported, or
-    /// the request would then mean something else.
-    public func spoken(in version: UInt16) -> Request? {
-        guard version < FormatVersion.newest else { return self }
-        guard version >= (isAtomic ? FormatVersion.atomicRequests : FormatVersion.oldest) else { return nil }
-        switch self {
-        case .shard(let question):
-            return question.refusal(in: version) == nil ? question.spoken(in: version).map(Request.shard) : nil
-        case .command(let command) where command.previousMessage != nil && version < FormatVersion.pipelinedMessages:
-            return nil
-        case .command(var command) where command.hasUncheckedTargets && version < FormatVersion.commandTargets:
-            command.hasUncheckedTargets = false
-            return Request.command(command).spoken(in: version)
-        default: break
-        }
-        guard version < FormatVersion.fourth else { return self }
-        if case .command(let command) = self, command.firstSentAfter != nil { return nil }
-        if case .cluster(.replica(var inquiry)) = self, case .stateDigests(let index, let after, _) = inquiry.request {
-            inquiry.request = .stateDigests(at: index, after: after, includesOrder: false)
-            return .cluster(.replica(inquiry))
-        }
-        return traced(by: version < FormatVersion.traces ? nil : traceparent?.with(state: nil))
-    }
-}
-
-extension Response {
-    /// The response without what this version of the wire protocol lacks.
-    /// - Parameter version: asked for only if it matters.
-    @inline(__always)
-    package func spoken(in version: @autoclosure () -> UInt16?) -> Response {
-        if case .answered(let answered) = self, answered.stateVersion.number != nil {
-            return (version() ?? 0) < FormatVersion.stateVersions ? withStateVersion(nil) : self
-        }
-        if case .failed(var failure) = self, failure.cannotCommit, (version() ?? 0) < FormatVersion.cannotCommit {
-            failure.cannotCommit = false
-            return .failed(failure)
-        }
-        return isReplayed && (version() ?? 0) < FormatVersion.replayMarks ? replayed(false) : self
     }
 }

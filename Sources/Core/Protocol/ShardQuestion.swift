@@ -33,8 +33,7 @@ package enum ShardRead: Hashable, Sendable {
     case entities(EntitySelection)
     /// Events, as a `FeedPage`.
     case events(EventSelection)
-    /// Open messages, timers and effects, as a list of at most `ShardWork.pageMax` `ShardWork`. Owners of wire version 2
-    /// are not sent the filter.
+    /// Open messages, timers and effects, as a list of at most `ShardWork.pageMax` `ShardWork`.
     case work(after: UInt64, isParkedOnly: Bool, filter: WorkFilter? = nil)
     /// Answered with a `FlowProgress` once the flow has ended or is parked, or the time is over.
     case flow(FlowWait)

@@ -3,20 +3,16 @@ internal import HoldfastPrimitives
 
 // The encoding of requests about shards; see `docs/reference/wire-protocol.md`.
 
-/// Says what a request about a shard asks for. Those that end in `Before4` are only sent in wire versions 2 and 3.
+/// Says what a request about a shard asks for.
 private enum ShardTag {
-    static let entitiesBefore4: UInt8 = 1
     static let events: UInt8 = 2
-    static let workBefore4: UInt8 = 3
     static let settle: UInt8 = 4
     static let status: UInt8 = 5
     static let traces: UInt8 = 6
-    static let eraseBefore4: UInt8 = 7
     static let erasureProgress: UInt8 = 8
     static let activate: UInt8 = 9
     static let checkpointReplicas: UInt8 = 10
     static let erasures: UInt8 = 11
-    static let filteredWorkBefore4: UInt8 = 12
     static let entities: UInt8 = 13
     static let work: UInt8 = 14
     static let setKeyWindow: UInt8 = 15
@@ -49,11 +45,10 @@ private enum FilterTag {
 }
 
 extension ByteWriter {
-    mutating func write(_ question: ShardQuestion, version: UInt16) {
+    mutating func write(_ question: ShardQuestion) {
         writeShort(question.kind)
         write(question.shard)
         write(question.consistency)
-        if version < FormatVersion.fourth, writeBefore4(question.content) { return }
         switch question.content {
         case .read(let read): write(read)
         case .operation(let operation): write(operation)
@@ -121,7 +116,7 @@ extension ByteWriter {
     private mutating func write(_ selection: EntitySelection) {
         writeShort(selection.after)
         writeShort(selection.prefix)
-        // An older node forwards the condition unchanged, and refuses to evaluate one with a zero byte.
+        // The tag, or the demand for types, follows a zero byte in the condition's field.
         let suffix = selection.tag.isEmpty && selection.needsTypes ? [UInt8(ascii: ":")] : selection.tag
         writeShort(Array(selection.condition.utf8) + (suffix.isEmpty ? [] : [0] + suffix))
         write(selection.limit)
@@ -203,7 +198,7 @@ extension ByteReader {
         case ShardTag.activate: return .operation(.activate(version: try read(), isDryRun: try readBool()))
         case ShardTag.checkpointReplicas: return .operation(.checkpointReplicas)
         case ShardTag.setKeyWindow: return .operation(.setKeyWindow(try readKeyWindowChange()))
-        case let other: return try readContentBefore4(tag: other)
+        case let other: throw MalformedBytes("request \(other) about a shard is not known")
         }
     }
 
@@ -268,104 +263,5 @@ extension ByteReader {
 
     mutating func readLogCursor() throws(MalformedBytes) -> LogCursor {
         LogCursor(index: try readIndex(), term: Term(try read()), passed: try read())
-    }
-}
-
-// MARK: Older wire versions
-
-extension ShardQuestion {
-    /// As `Request.spoken(in:)`, for a version that has no `refusal`.
-    func spoken(in version: UInt16) -> ShardQuestion? {
-        var question = self
-        if case .read(.flow(let wait)) = content, version < FormatVersion.flowWaits {
-            question.content = .read(.work(after: 0, isParkedOnly: false, filter: wait.filter))
-        }
-        guard version < FormatVersion.fourth else { return question }
-        switch question.content {
-        case .operation(.setKeyWindow): return nil
-        case .read(.work(let after, let isParkedOnly, _)) where version < FormatVersion.workFilters:
-            question.content = .read(.work(after: after, isParkedOnly: isParkedOnly))
-        case .operation(.erase(var request)):
-            guard request.expectedRevision == nil else { return nil }
-            request.key = nil
-            question.content = .operation(.erase(request))
-        default: break
-        }
-        return question
-    }
-
-    /// The answer to a list that a node of this version cannot make; nil if it can, and for other requests.
-    package func refusal(in version: UInt16) -> RequestFailure? {
-        guard case .read(.entities(let selection)) = content else { return nil }
-        let release: String
-        if !selection.tag.isEmpty, version < FormatVersion.atomicRequests {
-            release = "0.6 or older, which cannot select by tag"
-        } else if selection.result == .idsWithoutEvents, version < FormatVersion.idsWithoutEvents {
-            release = "0.5 or older, which cannot find them"
-        } else if case .groups = selection.result, version < FormatVersion.groupedAggregates {
-            release = "0.4 or older, which has no `group-by`"
-        } else if selection.result != .states, version < FormatVersion.aggregates {
-            release = "0.3 or older, which cannot sort or aggregate"
-        } else if !selection.select.isEmpty, version < FormatVersion.selections {
-            release = "0.2, which has no `select`"
-        } else {
-            return nil
-        }
-        return RequestFailure(
-            .invalid, .badExpression, "\(kind)/\(shard) is on a node of release \(release): upgrade it first")
-    }
-}
-
-extension ByteWriter {
-    /// - Returns: false, without writing anything, if these versions have no layout of their own for it.
-    private mutating func writeBefore4(_ content: ShardQuestion.Content) -> Bool {
-        switch content {
-        case .read(.entities(let selection)) where selection.result == .states:
-            write(ShardTag.entitiesBefore4)
-            writeShort(selection.after)
-            writeShort(selection.prefix)
-            // Version 3 has `select` in the condition's field, after a zero byte.
-            writeShort(selection.select.isEmpty ? selection.condition : selection.condition + "\0" + selection.select)
-            write(selection.limit)
-        case .read(.work(let after, let isParkedOnly, let filter)):
-            if let filter {
-                write(ShardTag.filteredWorkBefore4)
-                write(filter)
-            }
-            write(ShardTag.workBefore4)
-            write(after)
-            write(isParkedOnly)
-        case .operation(.erase(let request)) where request.key == nil && request.expectedRevision == nil:
-            write(ShardTag.eraseBefore4)
-            writeShort(request.entity)
-            writeLong(request.traces)
-        default: return false
-        }
-        return true
-    }
-}
-
-extension ByteReader {
-    private mutating func readContentBefore4(tag: UInt8) throws(MalformedBytes) -> ShardQuestion.Content {
-        switch tag {
-        case ShardTag.entitiesBefore4:
-            let after = try readShort()
-            let prefix = try readShort()
-            let texts = try readShortString().utf8.split(separator: 0, maxSplits: 1, omittingEmptySubsequences: false)
-                .map { String(decoding: $0, as: UTF8.self) }
-            var selection = EntitySelection(after: after, prefix: prefix, condition: texts[0], limit: try read())
-            selection.select = texts.dropFirst().first ?? ""
-            return .read(.entities(selection))
-        case ShardTag.workBefore4: return .read(.work(after: try read(), isParkedOnly: try readBool()))
-        case ShardTag.filteredWorkBefore4:
-            let filter = try readWorkFilter()
-            let next = try read(UInt8.self)
-            guard next == ShardTag.workBefore4 else { throw MalformedBytes("topic \(next) cannot be filtered") }
-            return .read(.work(after: try read(), isParkedOnly: try readBool(), filter: filter))
-        case ShardTag.eraseBefore4:
-            return .operation(
-                .erase(ErasureRequest(entity: try readShort(), traces: try readLong(limit: Self.fieldBytesMax))))
-        case let other: throw MalformedBytes("a shard cannot be asked about \(other)")
-        }
     }
 }

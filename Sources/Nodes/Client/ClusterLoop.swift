@@ -18,8 +18,6 @@ final class ClusterLoop: CallCarrier {
         var isOpen = false
         /// The node that answered last.
         var node: NodeID?
-        /// The wire protocol's version, while it is open.
-        var version: UInt16 = 0
         #if !DEBUG && !CHECKED_ACCESS
             @exclusivity(unchecked)
         #endif
@@ -144,7 +142,6 @@ final class ClusterLoop: CallCarrier {
         connection.onOpen = { [self] welcome in
             link.isOpen = true
             link.node = welcome.identity.node
-            link.version = welcome.version
             link.suspectedAt = nil
             link.backoff.reset()
             note(tlsError: nil, on: link)
@@ -218,11 +215,10 @@ final class ClusterLoop: CallCarrier {
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
         guard let link = choose(request, shard) else { return false }
-        guard let request = request.spoken(in: link.version) else { return refuse(request, correlation, for: link) }
         // The frame and another request of the largest size would exceed the limit.
         if link.frame.count + request.bytesMax > settings.clientFrameBytesMax { enqueue(frameOf: link) }
         link.frame.write(correlation)
-        link.frame.write(request, version: link.version)
+        link.frame.write(request)
         let slot = CallTable.slot(of: correlation)
         while attempts.count <= slot { attempts.append(nil) }
         attempts[slot] = (correlation, link)
@@ -244,21 +240,6 @@ final class ClusterLoop: CallCarrier {
             .notCommitted, .unavailable,
             "this request needs a direct connection to node \(inquiry.node), which cannot be reached at its advertised "
                 + "address \(address)\(reason)")
-    }
-
-    /// Answers a list that the shard's owner is too old for, and an atomic request in a cluster with any older node. Other
-    /// requests wait for a connection that can carry them.
-    /// - Returns: whether it has answered.
-    private func refuse(_ request: Request, _ correlation: UInt64, for link: NodeLink) -> Bool {
-        if request.isAtomic {
-            calls.answered(correlation, .failed(.atomicNeedsFinalize))
-            return true
-        }
-        guard case .shard(let question) = request, link === ownerLink(of: group(of: request)),
-            let refusal = question.refusal(in: link.version)
-        else { return false }
-        calls.answered(correlation, .failed(refusal))
-        return true
     }
 
     /// The owner's connection if there is one; else any open one, reliable ones first.

@@ -37,7 +37,7 @@ extension ClusterAccess {
     package func states(
         of group: GroupID, on node: NodeID, at index: LogIndex, after entity: [UInt8], timeout: Duration = .seconds(10)
     ) async throws(Failure) -> StateDigests {
-        try await ask(group, node, .stateDigests(at: index, after: entity, includesOrder: true), timeout).decoded(
+        try await ask(group, node, .stateDigests(at: index, after: entity), timeout).decoded(
             by: StateDigests.init(encoded:))
     }
 

@@ -92,7 +92,7 @@ final class LocalCluster {
     private func connect(_ node: LocalNode) throws {
         for peer in node.peers where nodes.contains(where: { $0.engine.node == peer.node }) {
             guard connected.insert([node.engine.node.rawValue, peer.node.rawValue]).inserted else { continue }
-            try node.turn(clock) { $0.peerConnected(peer.node, startCounter: 1, version: 2) }
+            try node.turn(clock) { $0.peerConnected(peer.node, startCounter: 1, version: 10) }
         }
     }
 }

@@ -123,7 +123,7 @@ extension Engine {
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
         case .client(let client, let correlation):
             clients.answer(client, correlation, response, mayChange: origin.mayChange, settings)
-        case .peer(let peer, let id): post(.reply(id: id, response.spoken(in: peers[peer]?.version)), to: peer)
+        case .peer(let peer, let id): post(.reply(id: id, response), to: peer)
         case .local(let token):
             outputs.localResponses.append(EngineOutputs.LocalResponse(token: token, response: response))
         }

@@ -10,9 +10,7 @@ extension Engine {
     @inline(never)
     func submitAtomic(_ pending: OpenRequest, to replica: ShardReplica) {
         guard router.kinds[replica.kind]?.isTagged == true else {
-            let isFinalized = formatFloor >= FormatVersion.atomicRequests
-            return reject(
-                pending, isFinalized ? RequestFailure(.invalid, .notTagged(replica.kind)) : .atomicNeedsFinalize)
+            return reject(pending, RequestFailure(.invalid, .notTagged(replica.kind)))
         }
         do throws(Failure) {
             let request = if let parsed = pending.atomic { parsed } else { try AtomicRequest(pending.request) }
@@ -230,15 +228,6 @@ extension Engine {
                     entity: part.entity, query: part.message.name, payload: part.message.payload, on: .newest)
             }
         }
-    }
-
-    /// Whether the caller is a client of a release without tags. Its commands are forwarded to the right shard, but where
-    /// it chooses a shard itself, as for an erasure, it would choose the wrong one.
-    func ignoresTags(_ origin: Origin) -> Bool {
-        guard case .client(let client, _) = origin.caller, let version = clients.version(of: client) else {
-            return false
-        }
-        return version < FormatVersion.atomicRequests
     }
 }
 

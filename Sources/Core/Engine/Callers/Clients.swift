@@ -13,35 +13,31 @@ public struct ClientID: RawRepresentable, Hashable, Sendable {
 struct Clients {
     /// The names in their certificates.
     private var names: [ClientID: String] = [:]
-    /// The versions of the wire protocol that they speak.
-    private var versions: [ClientID: UInt16] = [:]
+    private var connected: Set<ClientID> = []
     /// In the order of each client's first answer.
     private var waiting: [(client: ClientID, answers: ClientAnswers)] = []
     private var positions: [ClientID: Int] = [:]
 
-    mutating func connected(_ client: ClientID, name: String?, version: UInt16) {
+    mutating func connected(_ client: ClientID, name: String?) {
         names[client] = name
-        versions[client] = version
+        connected.insert(client)
     }
 
     mutating func disconnected(_ client: ClientID) {
         names[client] = nil
-        versions[client] = nil
+        connected.remove(client)
         if let position = positions[client] { waiting[position].answers = ClientAnswers() }
     }
 
-    func isConnected(_ client: ClientID) -> Bool { versions[client] != nil }
+    func isConnected(_ client: ClientID) -> Bool { connected.contains(client) }
 
     func name(of client: ClientID) -> String? { names[client] }
-
-    func version(of client: ClientID) -> UInt16? { versions[client] }
 
     @inline(__always)
     mutating func answer(
         _ client: ClientID, _ correlation: UInt64, _ response: Response, mayChange: Bool, _ settings: EngineSettings
     ) {
         let position = position(of: client)
-        let response = response.spoken(in: versions[client])
         let bytesMax = response.changesNothing(ifRequestMayChange: mayChange) ? settings.clientAnswerBytesMax : .max
         waiting[position].answers.write(
             correlation, response, frameBytesMax: settings.frameBytesMax, bytesMax: bytesMax)
@@ -151,14 +147,7 @@ extension Engine {
     }
 
     /// - Parameter name: the name in its certificate; nil without one.
-    public func clientConnected(_ client: ClientID, name: String? = nil) {
-        clientConnected(client, name: name, version: UInt16(FormatVersion.oldest))
-    }
-
-    /// - Parameter version: the newest version of the wire protocol that the client speaks.
-    package func clientConnected(_ client: ClientID, name: String?, version: UInt16) {
-        clients.connected(client, name: name, version: min(version, UInt16(settings.formats.upperBound)))
-    }
+    public func clientConnected(_ client: ClientID, name: String? = nil) { clients.connected(client, name: name) }
 
     /// A client is gone. Its proposed commands go on without an answer.
     public func clientDisconnected(_ client: ClientID) {

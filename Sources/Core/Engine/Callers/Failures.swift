@@ -62,7 +62,7 @@ extension RequestFailure {
                 + "`holdfast cluster status` shows which nodes are down, have a stalled disk, or are catching up.")
     }
 
-    /// The same failure from a shard that cannot commit. Nodes below wire version 8 recognize it by this pause.
+    /// The same failure from a shard that cannot commit.
     var asCannotCommit: RequestFailure {
         var result = self
         result.cannotCommit = true
@@ -75,20 +75,6 @@ extension RequestFailure {
             .notCommitted, .unavailable,
             "no member that can be reached runs a program with the kind “\(kind)”; this attempt had no effect. Start one, or wait until the rolling update "
                 + "has brought it." + (advice.map { " \($0)." } ?? ""), retryAfterMilliseconds: 500)
-    }
-
-    static func olderNode(_ node: NodeID) -> RequestFailure {
-        RequestFailure(
-            .notCommitted, .unavailable,
-            "node \(node) runs an older release, which cannot read this request; this attempt had no effect. Upgrade it.",
-            retryAfterMilliseconds: 500)
-    }
-
-    static func olderClient(_ kind: String) -> RequestFailure {
-        RequestFailure(
-            .invalid, Failure.Code("unknown-format"),
-            "the kind “\(kind)” has tags, which this client's release does not support; nothing happened. Upgrade the "
-                + "client to 0.7 or later")
     }
 
     static func noMajority(_ replica: Replica, lost: [NodeID]) -> RequestFailure {

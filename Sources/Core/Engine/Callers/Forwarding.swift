@@ -193,19 +193,6 @@ extension Engine {
         if let parent = request.traceparent {
             request = request.traced(by: spans?.startUntilAnswer("forward", of: pending) ?? parent)
         }
-        let version = peers[target]?.version ?? UInt16(FormatVersion.oldest)
-        if version < FormatVersion.newest {
-            if case .shard(let question) = request, let refusal = question.refusal(in: version) {
-                return forwardedReply(id, .failed(refusal), from: target)
-            }
-            if request.isAtomic, version < FormatVersion.atomicRequests {
-                return forwardedReply(id, .failed(.atomicNeedsFinalize), from: target)
-            }
-            guard let spoken = request.spoken(in: version) else {
-                return forwardedReply(id, .failed(.olderNode(target)), from: target)
-            }
-            request = spoken
-        }
         post(.forward(id: id, hops: pending.hops + 1, request), to: target)
     }
 

@@ -137,15 +137,14 @@ struct Watches {
 }
 
 extension Engine {
-    /// - Parameter includesOrder: as in `ReplicaRequest.stateDigests`.
     /// - Returns: the read's token.
     @discardableResult
     func read(
-        _ subject: JournalRead.Subject, of replica: Replica, for origin: Origin, includesOrder: Bool = false,
+        _ subject: JournalRead.Subject, of replica: Replica, for origin: Origin,
         pepper: UniqueID? = nil
     ) -> UInt64 {
         let dropsOrder =
-            if case .states = subject { !includesOrder || unorderedKinds.contains(replica.kind) } else { false }
+            if case .states = subject { unorderedKinds.contains(replica.kind) } else { false }
         let (isInquiry, needsLog) =
             switch subject {
             case .history, .feed, .traces: (false, true)

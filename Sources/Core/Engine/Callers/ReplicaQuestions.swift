@@ -32,9 +32,9 @@ extension Engine {
         case .entries(_, let through), .digest(_, let through):
             reject(pending, .notHere(through, committed: committed))
         case .checkpoint(let offset): read(.checkpoint(offset: offset), of: replica, for: pending.origin)
-        case .stateDigests(let index, let after, let includesOrder):
+        case .stateDigests(let index, let after):
             read(
-                .states(at: index, after: after), of: replica, for: pending.origin, includesOrder: includesOrder
+                .states(at: index, after: after), of: replica, for: pending.origin
             )
         case .rebuild(let entities): rebuild(entities, pending, replica)
         case .fence(let backup, let milliseconds): fence(replica, for: backup, milliseconds, pending)

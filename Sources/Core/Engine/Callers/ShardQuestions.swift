@@ -10,7 +10,6 @@ internal import HoldfastShards
 extension Engine {
     func dispatch(_ pending: OpenRequest, _ question: ShardQuestion) {
         guard let kind = router.kinds[question.kind] else { return denyKind(question.kind, pending) }
-        if kind.isTagged, ignoresTags(pending.origin) { return reject(pending, .olderClient(kind.name)) }
         guard question.shard < UInt32(clamping: kind.shards) else {
             let message = "“\(kind.name)” has \(kind.shards) shards, from 0 on; there is no shard \(question.shard)"
             return reject(pending, .malformed(message))

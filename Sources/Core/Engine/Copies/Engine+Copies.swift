@@ -65,9 +65,8 @@ extension Engine {
         guard let found, maySendCheckpoint(of: replica, to: peer) else { return replica.raft.snapshotFailed(to: peer) }
         notice("sends its checkpoint", group: group, node: peer)
         keepActive(replica)
-        let withRetained = peers.wireVersion(of: peer) >= FormatVersion.retainedTransfers
         replica.copies.begin(
-            found, to: peer, withRetained: withRetained, in: replica.raft, replica.retention.bounds, now: now)
+            found, to: peer, in: replica.raft, replica.retention.bounds, now: now)
         let actions = replica.copies.nextReads(for: peer, in: replica.raft, budget: &copyBudget, now: now, settings)
         perform(actions, of: replica)
     }

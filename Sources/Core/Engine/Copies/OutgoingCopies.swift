@@ -60,16 +60,15 @@ struct OutgoingCopies {
     mutating func noteUnreadableCheckpoint(for peer: NodeID) { catchUps.note(.unreadable, of: peer) }
 
     /// The journal has read the checkpoint. Call `nextReads` afterwards.
-    /// - Parameter withRetained: whether the follower's release accepts retained entries.
     mutating func begin(
         _ checkpoint: (point: SnapshotPoint, bytes: any CheckpointBytes, digest: UInt64), to peer: NodeID,
-        withRetained: Bool, in raft: RaftGroup, _ bounds: Retention.Bounds, now: Instant
+        in raft: RaftGroup, _ bounds: Retention.Bounds, now: Instant
     ) {
         // The claim may have ended during the read.
         if keptLog.first(for: peer) == nil { claimLog(for: peer, in: raft, bounds) }
         assert(hasClaims, "the entries after the checkpoint could be trimmed during the transfer")
         keptLog.noteCopy(bytes: checkpoint.bytes.count, for: peer)
-        let first = withRetained ? keptLog.first(for: peer).map { max($0, bounds.trimming) } : nil
+        let first = keptLog.first(for: peer).map { max($0, bounds.trimming) }
         sender.begin(checkpoint.point, checkpoint.bytes, digest: checkpoint.digest, first: first, to: peer, now: now)
     }
 

@@ -10,12 +10,10 @@ extension Engine {
     /// Reports changes in the groups that this node leads to the coordinator.
     func report() {
         guard let target = directoryReplica?.raft.leader, let due = reporter.due(now: now, settings) else { return }
-        let readsDigests = target == node || peers[target].map { $0.version >= FormatVersion.controlMessages } ?? false
         if due == .everything {
             repeatKinds()
             sendZone(to: target)
             migrateFormat()
-            if !readsDigests { reporter.repeatAll() }
         }
         let changed = reporter.begin(for: target) ? replicas : activeReplicas.filter(\.isReportDue)
         for replica in changed { replica.isReportDue = false }

@@ -13,14 +13,7 @@ extension Engine {
             // A node that is not in the directory it knows has an old directory, and may not know any kinds.
             let isMember = directory?.member(node) != nil
             respond(to: pending.origin, isMember ? .json(clusterMap(of: directory)) : .failed(.joining))
-        case .openSession:
-            reject(pending, .malformed("sessions need not be opened"))
-        case .replica(let inquiry):
-            // An older client's backup or archive would lose the tags, and its erasures would miss entries of runs.
-            if ignoresTags(pending.origin), let kind = directory?.kinds.first(where: \.isTagged) {
-                return reject(pending, .olderClient(kind.name))
-            }
-            dispatch(pending, inquiry)
+        case .replica(let inquiry): dispatch(pending, inquiry)
         case .status:
             guard let replica = coordinatingReplica(for: pending) else { return }
             // Until the founding commits, a status would report the oldest format.

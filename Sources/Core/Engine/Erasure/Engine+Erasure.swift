@@ -149,12 +149,9 @@ extension Engine {
         let replicas = replica.raft.configuration.members
         let members = (directory?.members ?? []).filter { $0.status != .removed }.map(\.id)
         let nodes = Set(members + replicas).sorted().map { id in
-            let lacksReports =
-                id != node && peers[id]?.isConnected == true && peers.wireVersion(of: id) < FormatVersion.wipeReports
-            return Wipes.Node(
+            Wipes.Node(
                 id: id, isReplica: replicas.contains(id), isReachable: isReachable(id),
-                isDiskImpaired: id == node ? disk.isImpaired : !isFit(id),
-                checkpointWithoutReports: lacksReports ? replica.checkpoints.written(on: id, seenFrom: node) : nil)
+                isDiskImpaired: id == node ? disk.isImpaired : !isFit(id))
         }
         let progress = wipes.progress(of: index, in: replica.group, on: nodes)
         for member in progress.pending.map(\.node) {

@@ -43,8 +43,6 @@ struct Wipes {
         var isReplica: Bool
         var isReachable: Bool
         var isDiskImpaired: Bool
-        /// Its newest checkpoint, if it runs release 0.3, which reports nothing else.
-        var checkpointWithoutReports: LogIndex?
 
         /// What keeps it from writing at all; nil if nothing does.
         fileprivate var trouble: String? {
@@ -137,8 +135,7 @@ struct Wipes {
     func progress(of index: LogIndex, in group: GroupID, on nodes: [Node]) -> ErasureProgress {
         var progress = ErasureProgress(clean: [], pending: [])
         for node in nodes {
-            let isExempt = node.checkpointWithoutReports.map { !node.isReplica || $0 >= index } ?? false
-            if !isExempt, let obstacle = obstacle(on: node.id, to: index, in: group, isReplica: node.isReplica) {
+            if let obstacle = obstacle(on: node.id, to: index, in: group, isReplica: node.isReplica) {
                 progress.pending.append(.init(node: node.id, reason: node.trouble ?? obstacle))
             } else if node.isReplica {
                 progress.clean.append(node.id)

@@ -15,8 +15,6 @@ enum PeerTag {
     static let checkpointPiece: UInt8 = 7
     static let checkpointProgress: UInt8 = 8
     static let checkpointWritten: UInt8 = 9
-    /// Only sent in wire versions 2 and 3.
-    static let kindsBefore4: UInt8 = 10
     static let clock: UInt8 = 11
     static let retainedPage: UInt8 = 12
     static let retainedProgress: UInt8 = 13
@@ -49,8 +47,7 @@ extension ByteWriter {
         write(message)
     }
 
-    /// - Parameter version: of the wire protocol, on the stream to the receiver.
-    mutating func write(_ message: PeerMessage, version: UInt16 = UInt16(FormatVersion.newest)) {
+    mutating func write(_ message: PeerMessage) {
         switch message {
         case .raft(let group, let message): write(message, of: group)
         case .pulse(let isImpaired):
@@ -60,7 +57,7 @@ extension ByteWriter {
             write(PeerTag.forward)
             write(id)
             write(hops)
-            write(request, version: version)
+            write(request)
         case .reply(let id, let response):
             write(PeerTag.reply)
             write(id)
@@ -105,9 +102,6 @@ extension ByteWriter {
         case .clock(let wall):
             write(PeerTag.clock)
             write(wall.milliseconds)
-        case .kinds(let report) where version < FormatVersion.fourth:
-            write(PeerTag.kindsBefore4)
-            writeBefore4(report)
         case .kinds(let report):
             write(PeerTag.kinds)
             writeLong((try? JSON.encode(report)) ?? [])
@@ -224,7 +218,6 @@ extension ByteReader {
         case PeerTag.retainedProgress:
             return .retainedProgress(GroupID(try read()), index: try readIndex(), through: try readIndex())
         case PeerTag.kinds: return .kinds(try readProgramReport())
-        case PeerTag.kindsBefore4: return .kinds(try readProgramReportBefore4())
         case PeerTag.control: return .control(try readLong(limit: Self.fieldBytesMax))
         case PeerTag.crashNotice: return .crashNotice(try readCrashNotice())
         case let other: throw MalformedBytes("peer message \(other) is not known")
@@ -302,39 +295,5 @@ extension ByteReader {
         case let other: throw MalformedBytes("order \(other) is not known")
         }
         return GroupOrder(group: group, leader: leader, term: term, configurationIndex: index, action: action)
-    }
-}
-
-// MARK: Wire versions 2 and 3
-
-// A `ProgramReport` is one list of texts there: each kind's name, `name:version` if its version is above 1, and the JSON
-// of each form. Release 0.2 ignores the forms, as they have several colons.
-
-extension ByteWriter {
-    private mutating func writeBefore4(_ report: ProgramReport) {
-        let kinds = report.kinds.flatMap { $0.version == 1 ? [$0.name] : [$0.name, "\($0.name):\($0.version)"] }
-        let forms = report.forms.map { String(decoding: (try? JSON.encode($0)) ?? [], as: UTF8.self) }
-        write(UInt16(kinds.count + forms.count))
-        for text in kinds.sorted() + forms { writeShort(text) }
-    }
-}
-
-extension ByteReader {
-    private mutating func readProgramReportBefore4() throws(MalformedBytes) -> ProgramReport {
-        var (names, versions, forms): ([String], [String: UInt32], [FormReport]) = ([], [:], [])
-        // Every text takes bytes, so the frame bounds the list.
-        for _ in 0..<(try read(UInt16.self)) {
-            let text = try readShortString()
-            let parts = text.split(separator: ":")
-            if text.hasPrefix("{") {
-                if let form = try? JSON.decode(FormReport.self, from: Array(text.utf8)) { forms.append(form) }
-            } else if parts.count == 2 {
-                versions[String(parts[0])] = UInt32(parts[1])
-            } else if !text.contains(":") {
-                names.append(text)
-            }
-        }
-        return ProgramReport(
-            kinds: names.map { ProgramReport.Kind(name: $0, version: versions[$0] ?? 1) }, forms: forms)
     }
 }

@@ -6,8 +6,7 @@ internal import HoldfastRaft
 
 /// A message between engines that is rare or small. To add one, add a case here and handle it in `Peers.swift`.
 ///
-/// It travels as JSON, so the names of cases and labels are permanent. A node ignores the ones that it cannot read, and
-/// nodes of wire version 2 are sent none.
+/// It travels as JSON, so the names of cases and labels are permanent. A node ignores the ones that it cannot read.
 enum ControlMessage: Codable {
     /// The sum of the digests of the sender's current reports, instead of repeating them.
     case reportDigest(sum: UInt64)
@@ -41,7 +40,7 @@ enum PeerMessage {
     case checkpointPiece(GroupID, CheckpointPiece)
     /// How many bytes of that checkpoint have arrived without a gap.
     case checkpointProgress(GroupID, index: LogIndex, bytes: UInt64)
-    /// Entries that the sender has kept before that checkpoint; in bulk, from wire version 4 on.
+    /// Entries that the sender has kept before that checkpoint; in bulk.
     case retainedPage(GroupID, RetainedPage)
     /// The last of those entries that is durable on the sender.
     case retainedProgress(GroupID, index: LogIndex, through: LogIndex)

@@ -238,12 +238,11 @@ extension Engine {
 
     func post(_ message: PeerMessage, to peer: NodeID, isBulk: Bool = false) {
         guard let link = peers.address(peer) else { return }
-        let version = link.version
-        link.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message, version: version) }
+        link.write(isBulk: isBulk, frameBytesMax: settings.frameBytesMax) { $0.write(message) }
     }
 
     func post(_ message: ControlMessage, to peer: NodeID) {
-        guard let link = peers[peer], link.version >= FormatVersion.controlMessages else { return }
+        guard peers[peer] != nil else { return }
         if let json = try? JSON.encode(message) { post(.control(json), to: peer) }
     }
 
@@ -253,9 +252,7 @@ extension Engine {
 
     func broadcast(_ message: ControlMessage) {
         guard let json = try? JSON.encode(message) else { return }
-        for (peer, link) in zip(peers.order, peers.all) where link.version >= FormatVersion.controlMessages {
-            post(.control(json), to: peer)
-        }
+        broadcast(.control(json))
     }
 
     func closeFrames() {

@@ -8,7 +8,6 @@ internal import HoldfastRaft
 extension Engine {
     func dispatch(_ pending: OpenRequest, _ request: RecoveryRequest) {
         do throws(RequestFailure) {
-            // A node of release 0.2 forwards it like any directory command.
             if pending.origin.isPeer { throw .malformed("it forwards a step of a recovery") }
             switch request {
             case .survey: break

@@ -44,10 +44,7 @@ package struct RecoveryPlan: Sendable {
         var epoch = Self.epoch(of: lineage, surveys)
         if let decided = Self.merged(directory.recoveries.filter { $0.lineage == lineage }) {
             let isServing = decided.takeovers.allSatisfy { logs[$0.group]?.contains(where: \.isServing) ?? false }
-            // Older programs ignore a second recovery of one lineage.
-            let isRepeated =
-                (groups[0].isStranded || (isServing && groups.contains(where: \.isStranded)))
-                && surveys.allSatisfy { ($0.format ?? 0) >= FormatVersion.repeatedRecoveries }
+            let isRepeated = groups[0].isStranded || (isServing && groups.contains(where: \.isStranded))
             guard isRepeated else {
                 record = decided
                 isDone = isServing

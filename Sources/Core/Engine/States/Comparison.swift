@@ -249,7 +249,7 @@ extension Engine {
         switch replica.comparison.advance(shard, now: now, settings, compared: &tally.statesCompared) {
         case nil: break
         case .askForDigests(let point, let after, let members):
-            ask(.stateDigests(at: point, after: after, includesOrder: true), of: members, replica.group)
+            ask(.stateDigests(at: point, after: after), of: members, replica.group)
         case .rebuild(let entities, let members):
             tally.statesDiffering += UInt64(entities.count)
             notice(

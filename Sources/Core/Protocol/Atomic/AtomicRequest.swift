@@ -185,5 +185,4 @@ extension Request {
 }
 
 extension RequestFailure {
-    package static let atomicNeedsFinalize = RequestFailure(.invalid, .needsFinalize("an atomic request"))
 }

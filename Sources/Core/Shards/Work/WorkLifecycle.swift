@@ -19,14 +19,12 @@ extension ShardMachine {
     }
 
     /// Due items, each once until it is completed or given back.
-    /// - Parameter isPipelined: whether a message may leave before the one before it is completed.
     package mutating func takeWork(
-        at now: Instant, wall: WallTime, except suspended: @autoclosure () -> SuspendedWork = SuspendedWork(),
-        isPipelined: @autoclosure () -> Bool = true
+        at now: Instant, wall: WallTime, except suspended: @autoclosure () -> SuspendedWork = SuspendedWork()
     ) -> [WorkItem] {
         guard isWorking, work.count > 0 else { return [] }
         clock.read(at: now, wall: wall)
-        return schedule!.take(from: work, at: now, clock.time, except: suspended(), isPipelined: isPipelined())
+        return schedule!.take(from: work, at: now, clock.time, except: suspended())
     }
 
     /// The flows in which a message or effect has ended since the last call; 0 stands for any.

@@ -183,7 +183,7 @@ struct WorkSchedule: Sendable {
 
     /// Returns the due items, which are under way from now on.
     mutating func take(
-        from table: WorkTable, at now: Instant, _ wall: WallTime, except suspended: SuspendedWork, isPipelined: Bool
+        from table: WorkTable, at now: Instant, _ wall: WallTime, except suspended: SuspendedWork
     ) -> [WorkItem] {
         if suspended.timersBefore != self.suspended.timersBefore { nextTimer = TimedItem(time: .min) }
         self.suspended = suspended
@@ -200,7 +200,6 @@ struct WorkSchedule: Sendable {
                 result.append(item)
                 allowFollower(of: item.id, in: queue)
             }
-            if !isPipelined { queues[queue].followers.removeAll() }
             while queues[queue].pipelined.count < Self.pipelinedMax, let id = queues[queue].followers.popFirst() {
                 guard let previous = predecessor(of: id), queues[queue].isUnderWay(previous),
                     !queues[queue].isUnderWay(id), let item = table[id]

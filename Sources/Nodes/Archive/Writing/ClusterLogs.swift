@@ -47,7 +47,7 @@ struct ClusterLogs {
                 if offset >= Self.questionsAtOnce, let (group, end) = await tasks.next() { ends[group] = end }
                 guard let id = ShardID(shard.shard) else { continue }
                 let question = ShardQuestion(
-                    kind: id.kind, shard: UInt32(id.number), topic: .events(EventSelection(start: .end, limit: 0)))
+                    kind: id.kind, shard: UInt32(id.number), .read(.events(EventSelection(start: .end, limit: 0))))
                 tasks.addTask {
                     let response = await cluster.perform(.shard(question), timeout: Self.timeLimit)
                     return (shard.group, try? response.decoded(by: FeedPage.init(encoded:)).through)

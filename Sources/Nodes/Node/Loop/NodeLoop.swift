@@ -487,8 +487,7 @@ extension NodeLoop: TransportDelegate {
     }
 
     func clientConnected(_ client: ConnectionID, hello: Hello) {
-        engine.clientConnected(
-            ClientID(client.rawValue), name: transport.name(of: client), version: hello.versions.upperBound)
+        engine.clientConnected(ClientID(client.rawValue), name: transport.name(of: client))
     }
 
     func received(_ frame: [UInt8], from client: ConnectionID) {

@@ -124,7 +124,7 @@ extension Simulation {
 
     func askRoute(to shard: ShardRecord, through host: SimulatedHost) {
         let question = ShardQuestion(
-            kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
+            kind: shard.kind, shard: UInt32(shard.number), .read(.status), consistency: .linearizable)
         turn(host) { $0.request(.shard(question), token: RouteCheck.token(host, shard)) }
     }
 

@@ -56,7 +56,7 @@ extension Simulation {
         reader.asked = now
         reader.attempt += 1
         let question = ShardQuestion(
-            kind: runtime.name, shard: UInt32(reader.shard), topic: .events(reader.question),
+            kind: runtime.name, shard: UInt32(reader.shard), .read(.events(reader.question)),
             consistency: reader.asksOwner ? .linearizable : .local)
         turn(host) { $0.request(.shard(question), token: reader.token) }
     }
