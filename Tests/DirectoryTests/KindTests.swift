@@ -59,10 +59,11 @@ struct KindTests {
                 let up = state.membersUp.map(\.id)
                 let first = state.spread
                 #expect(range(up.map { first.leaders[$0] ?? 0 }) <= 1, "\(count) nodes, \(shards) shards")
+                #expect(range(up.map { first.replicas[$0] ?? 0 }) <= 1, "\(count) nodes, \(shards) shards")
                 try state.perform(.registerKind(name: "other", shards: 5, replication: nil))
                 let both = state.spread
-                #expect(range(up.map { both.replicas[$0] ?? 0 }) <= 1, "\(count) nodes, \(shards) shards")
-                // The first kind's leaders stay where they are; the planner may move one later.
+                // Each kind is spread by itself, within copysets. The first kind's shards stay where they are.
+                #expect(range(up.map { both.replicas[$0] ?? 0 }) <= 2, "\(count) nodes, \(shards) shards")
                 #expect(range(up.map { both.leaders[$0] ?? 0 }) <= 2, "\(count) nodes, \(shards) shards")
                 for shard in state.shards {
                     #expect(shard.replicas.count == min(3, up.count))
@@ -73,14 +74,6 @@ struct KindTests {
                 }
             }
         }
-    }
-
-    @Test("Two nodes share shards with many others, so that a dead node's work falls to many")
-    func pairsAreMixed() throws {
-        var state = try DirectoryState.cluster(6)
-        try state.perform(.registerKind(name: "counter", shards: 60, replication: nil))
-        let partners = Set(state.shards.filter { $0.replicas.contains(NodeID(1)) }.flatMap(\.replicas))
-        #expect(partners.count == 6)
     }
 
     @Test("Group numbers continue across kinds, and a shard is found by its name")

@@ -17,7 +17,6 @@ struct PlacedCluster {
     init(_ zones: String, kinds: [Int], broken: BrokenRules = []) throws {
         settings.broken = broken
         directory = try .cluster(1)
-        try directory.perform(.finalizeFormat(floor: FormatVersion.third))
         directory.locate(1, in: zones.first)
         for (number, shards) in kinds.enumerated() {
             try directory.perform(.registerKind(name: "kind\(number)", shards: shards, replication: nil))
@@ -175,15 +174,6 @@ struct PlacementTests {
             }
             #expect(model.groups[1].voters == nodes(4, 5, 6))
         }
-    }
-
-    @Test func `older formats get neither zones nor copysets`() throws {
-        var cluster = try PlacedCluster("-", kinds: [])
-        cluster.directory = try .cluster(6)
-        try cluster.directory.perform(.registerKind(name: "one", shards: 6, replication: nil))
-        try cluster.join("a")
-        let json = String(decoding: try JSON.encode(cluster.directory), as: UTF8.self)
-        #expect(!json.contains("zone") && !json.contains("copysets") && !json.contains("acts"))
     }
 
     @Test func `malformed zones are refused`() {

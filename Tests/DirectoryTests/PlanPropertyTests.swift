@@ -31,10 +31,15 @@ struct PlanPropertyTests {
         #expect(model.leaderSpread <= 1, "seed \(seed): \(model.directory.spread.leaders)")
     }
 
+    /// From six nodes on, there are several copysets, and keeping them apart takes more copies; see `PlacementTests`.
+    func hasOneCopyset(_ model: ClusterModel) -> Bool { model.directory.members.count < 6 }
+
     /// Each of the up to three kinds may need one more copy than was lost: a shard cannot be twice on the node with most room.
-    func expectFew(_ copies: [NodeID: Int], _ held: Int, _ seed: UInt64) {
-        let count = copies.values.reduce(0, +)
-        #expect((held...held + (held > 0 ? 3 : 0)).contains(count), "seed \(seed): \(count) copies for \(held)")
+    func expectFew(_ model: ClusterModel, _ held: Int, _ seed: UInt64) {
+        let count = model.copies.values.reduce(0, +)
+        #expect(count >= held, "seed \(seed): \(count) copies for \(held)")
+        #expect(
+            count <= held + (held > 0 ? 3 : 0) || !hasOneCopyset(model), "seed \(seed): \(count) copies for \(held)")
     }
 
     @Test("A joining node takes its fair share, and little else is copied")
@@ -50,8 +55,10 @@ struct PlanPropertyTests {
             let share = model.directory.spread.replicas[newcomer] ?? 0
             #expect(model.copies[newcomer, default: 0] == share, "seed \(seed)")
             // The planner evens out each kind before the total. In a few clusters, that takes a copy between older nodes.
-            expectFew(model.copies, share, seed)
-            if !isNewSeed(seed) { #expect(model.copies.values.reduce(0, +) == share, "seed \(seed)") }
+            expectFew(model, share, seed)
+            if !isNewSeed(seed), hasOneCopyset(model) {
+                #expect(model.copies.values.reduce(0, +) == share, "seed \(seed)")
+            }
             #expect(before.shards.isEmpty || share > 0 || before.spread.replicas.values.allSatisfy { $0 <= 1 })
         }
     }
@@ -65,7 +72,7 @@ struct PlanPropertyTests {
             model.kill(victim)
             #expect(model.converge(within: 600) != nil, "seed \(seed)")
             expectDone(model, seed)
-            expectFew(model.copies, held, seed)
+            expectFew(model, held, seed)
             #expect(model.directory.spread.replicas[victim] == 0, "seed \(seed)")
 
             model.copies = [:]
@@ -74,7 +81,7 @@ struct PlanPropertyTests {
             expectDone(model, seed)
             let share = model.directory.spread.replicas[victim] ?? 0
             #expect(model.copies[victim, default: 0] == share, "seed \(seed)")
-            expectFew(model.copies, share, seed)
+            expectFew(model, share, seed)
         }
     }
 
@@ -89,7 +96,7 @@ struct PlanPropertyTests {
             expectDone(model, seed)
             #expect(model.directory.member(leaver)?.status == .removed, "seed \(seed)")
             let room = before.members.count > 3
-            expectFew(model.copies, room ? before.spread.replicas[leaver] ?? 0 : 0, seed)
+            expectFew(model, room ? before.spread.replicas[leaver] ?? 0 : 0, seed)
             #expect(!model.groups.contains { $0.members.contains(leaver) }, "seed \(seed)")
         }
     }

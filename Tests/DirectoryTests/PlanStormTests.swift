@@ -30,7 +30,6 @@ struct PlanStormTests {
     func zonedStorm() throws {
         for seed in PlanPropertyTests.seeds.prefix(PlanPropertyTests.seeds.count / 2) {
             var model = try PlanPropertyTests.settled(seed, nodes: 5...11)
-            try model.directory.perform(.finalizeFormat(floor: FormatVersion.third))
             model.faultPercent = 25
             if seed % 2 == 0 { tighten(&model.settings) }
             for _ in 0..<6 {

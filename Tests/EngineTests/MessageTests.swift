@@ -128,6 +128,6 @@ extension LoneNode {
         return nil
     }
 
-    fileprivate var backlogs: [Backlog] { engine.shardReplica(GroupID(1))!.shard.backlogs(floor: engine.formatFloor) }
+    fileprivate var backlogs: [Backlog] { engine.shardReplica(GroupID(1))!.shard.backlogs() }
     fileprivate var committed: UInt64 { engine.tally(of: "relay").counts.committed }
 }

@@ -9,22 +9,8 @@ import Logging
 import TestSupport
 import Testing
 
-/// Sets deprecated properties without the compiler's warning.
-private protocol Remembering {
-    var keysRememberedMin: Int { get set }
-    var sessionsMax: Int { get set }
-}
-
-extension ShardSettings: Remembering {}
-
 /// What programs set about the memory of requests.
 @Suite(.queued) struct ShardSettingTests {
-    private func settings(keysMin: Int = 100_000, sessionsMax: Int = 10_000) -> ShardSettings {
-        var settings: any Remembering = ShardSettings()
-        (settings.keysRememberedMin, settings.sessionsMax) = (keysMin, sessionsMax)
-        return settings as! ShardSettings
-    }
-
     /// - Returns: the errors that the node has logged.
     @discardableResult
     private func run(_ settings: ShardSettings, _ body: (Node) async throws -> Void = { _ in }) async throws -> [String]
@@ -52,8 +38,7 @@ extension ShardSettings: Remembering {}
             try await node.entities(Counter.self, shards: 1)["a"].send(Counter.Increment(by: 1))
             #expect(try await windows(on: node) == [86_400])
         }
-        #expect(errors.isEmpty && settings.ignored.isEmpty)
-        #expect(settings.keyWindowProblem(floor: FormatVersion.third)?.contains("cluster finalize") == true)
+        #expect(errors.isEmpty)
     }
 
     @Test func `a kind is registered with its window, and receipts say what is replayed`() async throws {
@@ -68,17 +53,5 @@ extension ShardSettings: Remembering {}
             let second = try await counters["a"].send(Counter.Increment(by: 1), requestID: "k")
             #expect(!first.isReplayed && second.isReplayed && first == second)
         }
-    }
-
-    @Test func `a program that relies on a larger number of keys starts, with a warning about the consequence`()
-        async throws
-    {
-        #expect(try await run(settings(keysMin: 200_000)).contains { $0.contains("applied twice") })
-    }
-
-    @Test func `ignored settings are named in a warning`() {
-        let lower = settings(keysMin: 1, sessionsMax: 50_000)
-        #expect(lower.keyWindowProblem(floor: FormatVersion.newest) == nil)
-        #expect(lower.ignored == ["sessionsMax", "keysRememberedMin"] && settings().ignored.isEmpty)
     }
 }

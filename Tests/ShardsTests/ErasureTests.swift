@@ -113,7 +113,7 @@ import Testing
         }
         for number in 1...50 {
             _ = try leader.run(command("back", on: "\(number)"))
-            try leader.erase("\(number)", floor: 3)
+            try leader.erase("\(number)")
             try leader.commit()
         }
         let inMeta = try checkpoint(floor: 3)
@@ -182,15 +182,11 @@ import Testing
     @Test mutating func `keys that do not fit one entry are erased in several, also across a checkpoint`() throws {
         _ = try leader.run(command("back"))
         let keys = (0..<90_000).map { Array("key \($0)".utf8) }
-        func submit(floor: UInt32) -> ShardMachine.ErasureSubmission {
-            leader.replica.machine.submitErasure(
-                of: entity, .init(through: 2, entries: [2], keys: keys, first: .zero), later: [], wall: .zero,
-                at: .zero,
-                salt: UniqueID(high: 1, low: 2), floor: floor)
-        }
-        guard case .reject(let failure) = submit(floor: 3), case .propose(let parts, let record, _) = submit(floor: 4)
-        else { throw Unexpected("the floor makes no difference") }
-        #expect(failure.message.contains("cluster finalize") && parts.count == 2)
+        let submission = leader.replica.machine.submitErasure(
+            of: entity, .init(through: 2, entries: [2], keys: keys, first: .zero), later: [], wall: .zero, at: .zero,
+            salt: UniqueID(high: 1, low: 2))
+        guard case .propose(let parts, let record, _) = submission else { throw Unexpected("\(submission)") }
+        #expect(parts.count == 2)
         for payload in parts + [record.payload] {
             #expect(payload.count < Limits.payloadBytesMax)
             #expect(leader.replica.erasures.erased.isEmpty)

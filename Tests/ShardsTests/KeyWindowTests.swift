@@ -112,6 +112,5 @@ import Testing
         _ = leader.replica.machine.beginCheckpoint(floor: floor)
         let bytes = try leader.replica.made().encoded()
         #expect(try ShardCheckpoint(encoded: bytes).ordersKeys == (floor == 4) && (bytes[0] == 4) == (floor == 4))
-        #expect(ShardSettings().keysMax(floor: floor) == (floor == 4 ? 100_000_000 : 1_000_000))
     }
 }

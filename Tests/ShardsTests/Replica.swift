@@ -158,7 +158,7 @@ struct Leader {
     /// Submits an erasure with the traces that the log has, and logs what it proposes.
     /// - Returns: nil if it is proposed.
     @discardableResult
-    mutating func erase(_ name: String, key: String? = nil, floor: UInt32 = FormatVersion.newest) throws -> Failure? {
+    mutating func erase(_ name: String, key: String? = nil) throws -> Failure? {
         let entity = Array(name.utf8)
         if let load = replica.machine.loadBeforeRead(of: entity, on: .newest) {
             try replica.machine.loaded(load, replica.journal.answer(load))
@@ -166,7 +166,7 @@ struct Leader {
         switch replica.machine.submitErasure(
             of: entity, .init(through: 0, entries: [], keys: [], first: .zero), later: log.entries,
             key: key.map { Array($0.utf8) }, wall: WallTime(milliseconds: 1), at: .zero,
-            salt: UniqueID(high: 1, low: 2), floor: floor)
+            salt: UniqueID(high: 1, low: 2))
         {
         case .propose(let keys, let record, _):
             for payload in keys { log.append(.record, payload) }

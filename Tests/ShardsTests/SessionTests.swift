@@ -282,29 +282,3 @@ struct KeyTests {
         #expect(try leader.replica.image() == follower.image())
     }
 }
-
-/// What programs could set on one node alone.
-private protocol OldSettings {
-    func change(_ settings: inout ShardSettings)
-}
-
-/// Called through the protocol, deprecated properties give no warning.
-private struct OldProgram: OldSettings {
-    @available(*, deprecated)
-    func change(_ settings: inout ShardSettings) {
-        settings.sessionsMax = 1
-        settings.sessionBytesMax = 1
-        settings.keysRememberedMin = 1
-        settings.keysRememberedFor = .zero
-        settings.keysPerBucket = 1
-    }
-}
-
-@Suite(.queued) struct ShardMemoryTests {
-    @Test func `a program cannot have one replica forget sooner than the others`() {
-        var settings = ShardSettings()
-        let program: any OldSettings = OldProgram()
-        program.change(&settings)
-        #expect(settings.memory == ShardSettings().memory && settings.ignored.count == 4)
-    }
-}

@@ -33,6 +33,27 @@ import Testing
         return try #require(checkpoint)
     }
 
+    /// Commits a command's entry as earlier releases stored it: without flows, nonces and `compareBytes`.
+    private static func runInOldFormat(_ command: CommandRequest, on leader: inout Leader) throws {
+        guard case .propose(let staged) = try leader.replica.submit(command) else { throw Unexpected("no entry") }
+        var record = try EntryRecord(encoded: staged.payload)
+        let actions: [Action] = staged.proposal.actions.compactMap { action in
+            var action = action
+            action.flow = nil
+            switch action {
+            case .compareBytes: return nil
+            case .perform(var order):
+                order.nonce = nil
+                return .perform(order)
+            default: return action
+            }
+        }
+        record.details?.actions = try Action.json(of: actions)
+        #expect(!String(decoding: record.encoded(), as: UTF8.self).contains("flow"))
+        leader.log.append(.record, record.encoded())
+        try leader.commit()
+    }
+
     private func ids(_ filter: WorkFilter?, after: UInt64 = 0, limit: Int = 9) -> [UInt64] {
         leader.replica.machine.workItems(filter, after: after, isParkedOnly: false, limit: limit).map(\.id)
     }
@@ -72,12 +93,8 @@ import Testing
         #expect(follower.machine.allWork == leader.replica.machine.allWork)
     }
 
-    @Test mutating func `below floor 3, entries name no flow, and every flow waits for their work`() throws {
-        let submission = leader.replica.machine.submit(WorkTests.command("bill"), wall: .zero, floor: 2)
-        guard case .propose(let record) = submission else { throw Unexpected("\(submission)") }
-        #expect(!String(decoding: record.payload, as: UTF8.self).contains("flow"))
-        leader.log.append(.record, record.payload)
-        try leader.commit()
+    @Test mutating func `every flow waits for the work of an old entry, which names no flow`() throws {
+        try Self.runInOldFormat(WorkTests.command("bill"), on: &leader)
         try run("pay", work: 1)
         #expect(ids(.flow(of: "a", LogIndex(2))) == [2] && ids(.flow(of: "b", LogIndex(2))) == [])
     }
@@ -128,11 +145,7 @@ import Testing
         for id in ids {
             var command = WorkTests.command("later")
             command.entity = Array(id.utf8)
-            guard case .propose(let record) = old.replica.machine.submit(command, wall: .zero, floor: 3) else {
-                throw Unexpected("no timer was set")
-            }
-            old.log.append(.record, record.payload)
-            try old.commit()
+            try Self.runInOldFormat(command, on: &old)
         }
         #expect(old.replica.machine.allWork.map { Array($0.entity.utf8) } == [Array(ids[1].utf8)])
     }

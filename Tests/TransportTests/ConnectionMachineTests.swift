@@ -50,7 +50,7 @@ import Testing
         let older = Hello(role: .client, identity: .client(), versions: 2...9)
         _ = former.received(HandshakeMessage.hello(older).encoded(), from: "there")
         let answerToOlder = former.decide(.welcome, as: identity)
-        #expect(answerToOlder == .welcome(Welcome(version: 2, identity: identity)))
+        #expect(answerToOlder == .welcome(Welcome(version: 9, identity: identity)))
 
         var other = ConnectionMachine.accepting()
         let tooNew = Hello(role: .client, identity: .client(), versions: 97...99)
@@ -79,7 +79,7 @@ import Testing
             return
         }
         #expect(answer.code == .version && answer.message.contains("to release 0.11 first"))
-        #expect(answer.message.contains(/runs release 0.12 .* cannot work with release 0.9 or 0.10 /))
+        #expect(answer.message.contains(#/runs release 0.12 .* cannot work with release 0.9 or 0.10/#))
     }
 
     @Test("A dialer greets and is open when it is welcomed")
@@ -89,7 +89,7 @@ import Testing
         #expect(machine.greeting == hello)
         var theirs = identity
         theirs.node = NodeID(9)
-        let welcome = Welcome(version: 2, identity: theirs)
+        let welcome = Welcome(version: 9, identity: theirs)
         let opened = machine.received(HandshakeMessage.welcome(welcome).encoded(), from: "there")
         #expect(opened == .opened(welcome))
         #expect(machine.isOpen)
@@ -105,9 +105,9 @@ import Testing
         var noCluster = right
         noCluster.cluster = nil
         let cases: [(Welcome, Rejection.Code)] = [
-            (Welcome(version: 2, identity: otherCluster), .otherCluster),
-            (Welcome(version: 2, identity: noCluster), .otherCluster),
-            (Welcome(version: 2, identity: identity), .otherNode),
+            (Welcome(version: 9, identity: otherCluster), .otherCluster),
+            (Welcome(version: 9, identity: noCluster), .otherCluster),
+            (Welcome(version: 9, identity: identity), .otherNode),
             (Welcome(version: WireVersion.supported.upperBound + 1, identity: right), .version),
         ]
         for (welcome, code) in cases {
@@ -127,7 +127,7 @@ import Testing
     @Test("An unexpected message ends the handshake")
     func outOfTurn() {
         let hello = HandshakeMessage.hello(Hello(role: .client, identity: .client())).encoded()
-        let welcome = HandshakeMessage.welcome(Welcome(version: 2, identity: identity)).encoded()
+        let welcome = HandshakeMessage.welcome(Welcome(version: 9, identity: identity)).encoded()
         for frame in [welcome, [1, 2, 3], Array("GET / HTTP/1.1".utf8)] {
             var machine = ConnectionMachine.accepting()
             guard case .fail(let error, _) = machine.received(frame, from: "there") else {

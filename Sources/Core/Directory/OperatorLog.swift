@@ -45,14 +45,8 @@ extension DirectoryState {
     package static let actsMax = 1_000
     private static let actFieldBytesMax = 160
 
-    /// - Throws: while a member may run a program that cannot read acts.
-    package func checkThatActsAreRecorded() throws(DirectoryRefusal) {
-        if formatFloor < FormatVersion.operatorLog { throw .actsNotRecorded }
-    }
-
     /// The events that record `act` at `time`, with its texts shortened; none if it is recorded already.
-    package func record(_ act: OperatorAct, at time: Int64) throws(DirectoryRefusal) -> [DirectoryEvent] {
-        try checkThatActsAreRecorded()
+    package func record(_ act: OperatorAct, at time: Int64) -> [DirectoryEvent] {
         if act.id != nil, acts.contains(where: { $0.id == act.id }) { return [] }
         func line(_ text: String) -> String {
             let bytes = text.utf8.prefix(Self.actFieldBytesMax).map { max($0, UInt8(ascii: " ")) }

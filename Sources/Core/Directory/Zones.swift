@@ -15,9 +15,9 @@ package struct Zone: Hashable, Codable, Sendable, CustomStringConvertible {
 }
 
 extension DirectoryState {
-    /// The event that records the zone that a member runs with; nil if it is known, or older programs could not read it.
+    /// The event that records the zone that a member runs with; nil if it is known.
     package func zoneChange(of node: NodeID, to zone: Zone?, at time: Int64) -> DirectoryEvent? {
-        guard formatFloor >= FormatVersion.zones, let member = member(node), member.zone != zone else { return nil }
+        guard let member = member(node), member.zone != zone else { return nil }
         return .zoneChanged(node: node, zone: zone?.name, isPreferred: zone?.isPreferred ?? false, time: time)
     }
 

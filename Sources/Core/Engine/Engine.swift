@@ -391,8 +391,7 @@ extension Engine {
         coordinate()
         announce()
         if membership.isFollowDue { directoryChanged() }
-        let floor = formatFloor
-        groups.endVisits { isWaiting($0, floor: floor) }
+        groups.endVisits { isWaiting($0) }
     }
 
     private func visit(_ replica: Replica) {
@@ -414,7 +413,7 @@ extension Engine {
     }
 
     /// Whether the replica needs the next tick even if nothing happens to it.
-    private func isWaiting(_ replica: Replica, floor: UInt32) -> Bool {
+    private func isWaiting(_ replica: Replica) -> Bool {
         guard replica.raft.isQuiescent, replica.raft.commit <= replica.journaledCommit, !replica.hasCallers,
             !replica.hasBusyParts
         else { return true }
@@ -422,7 +421,7 @@ extension Engine {
         if replica.servingTerm == nil || replica.isReportDue { return true }
         guard let replica = replica.asShard else { return false }
         return replica.activation.isDue || !mayServe(replica)
-            || replica.shard.backlogs(floor: floor).contains { $0.count > 0 }
+            || replica.shard.backlogs().contains { $0.count > 0 }
     }
 
     /// This process did not run for a while, or was busy with its recovery: what it knows of leaders, peers and its

@@ -136,7 +136,7 @@ extension Engine {
             }
             guard replica.raft.role == .leader else { continue }
             health.led += 1
-            for backlog in replica.asShard?.shard.backlogs(floor: formatFloor) ?? [] {
+            for backlog in replica.asShard?.shard.backlogs() ?? [] {
                 let key = [replica.kind, backlog.queue.type.rawValue, backlog.queue.target]
                 let ratio = backlog.limit > 0 ? Double(backlog.count) / Double(backlog.limit) : 1
                 health.backlogs[key] = max(health.backlogs[key] ?? 0, ratio)

@@ -208,7 +208,7 @@ extension Engine {
                     "remembers \(keys.count) of at most \(keys.max) idempotency keys, each for \(keys.rememberSeconds) s"
                 )
             }
-            for backlog in replica.shard.backlogs(floor: formatFloor) {
+            for backlog in replica.shard.backlogs() {
                 let queue = backlog.queue
                 if backlog.count >= backlog.limit {
                     add(.backlogFull, target: queue.target, "has reached its bound of \(backlog.limit) \(queue)")

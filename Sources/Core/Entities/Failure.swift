@@ -125,12 +125,4 @@ extension Failure {
         named.message = "“\(String(decoding: entity, as: UTF8.self))”: \(message)"
         return named
     }
-
-    package static func tooLongToErase(floor: UInt32) -> Failure {
-        let advice =
-            floor < FormatVersion.longErasures
-            ? "Upgrade all nodes, run `holdfast cluster finalize`, and erase it again"
-            : "Erase it again after the shard's next checkpoint"
-        return Failure(.tooLarge, "the entity's history does not fit one erasure; nothing was erased. " + advice)
-    }
 }

@@ -65,12 +65,10 @@ extension ShardMachine {
     ///   - instant: on this node's monotonic clock, which advances the shard's age.
     ///   - salt: 128 new random bits.
     ///   - trial: the result after `.mustBeTried`.
-    ///   - floor: the cluster's format floor.
     /// - Complexity: one decode, one `decide`, and one encode each of events and reply.
     public mutating func submit(
         _ command: CommandRequest, wall: WallTime, at instant: Instant = .zero, salt: UniqueID = .zero,
-        trial: Trial = .none,
-        floor: UInt32 = FormatVersion.newest
+        trial: Trial = .none
     ) -> Submission {
         clock.read(at: instant, wall: wall)
         do throws(Failure) {
@@ -78,7 +76,7 @@ extension ShardMachine {
             try check(command, isKnown: known != nil)
             let fingerprint = CommandFingerprint(command)
             if let id = command.work { try checkWork(id) }
-            let earlier = try earlierAttempt(of: command, fingerprint, floor: floor)
+            let earlier = try earlierAttempt(of: command, fingerprint)
             if case .answered(let submission) = earlier { return submission }
             if let previous = command.previousMessage { try checkDecided(previous, before: command) }
             try checkAvailability(of: command.entity)
@@ -98,8 +96,7 @@ extension ShardMachine {
                 let isExpected = command.expectedRevision == nil || command.expectedRevision == revision
                 if command.attempt == .afterLoss, trial == .none, isExpected { return .mustBeTried }
                 return try decide(
-                    command, fingerprint, at: position, value: value, revision: revision, salt: salt, trial,
-                    floor: floor)
+                    command, fingerprint, at: position, value: value, revision: revision, salt: salt, trial)
             }
         } catch {
             return .reject(error)
@@ -114,7 +111,7 @@ extension ShardMachine {
 
     private mutating func decide(
         _ command: CommandRequest, _ fingerprint: CommandFingerprint, at position: Int, value: any EntityValue,
-        revision: UInt64, salt: UniqueID, _ trial: Trial, floor: UInt32
+        revision: UInt64, salt: UniqueID, _ trial: Trial
     ) throws(Failure) -> Submission {
         var context = context(of: command, revision: revision, salt: salt)
         if hasTimers { context.expiry = nextExpiry(of: command.entity)?.due }
@@ -130,14 +127,14 @@ extension ShardMachine {
                 command: command.name, payload: command.payload, in: context, bytesMax: settings.stateBytesMax)
         }
         return try stage(
-            decided, of: command, fingerprint, at: position, revision: revision, salt: salt, trial, floor: floor)
+            decided, of: command, fingerprint, at: position, revision: revision, salt: salt, trial)
     }
 
     /// Turns a decision into its record, or into an answer if it needs none.
     @inline(__always)
     mutating func stage(
         _ decided: consuming Decided, of command: CommandRequest, _ fingerprint: CommandFingerprint, at position: Int,
-        revision: UInt64, salt: UniqueID, _ trial: Trial, floor: UInt32, continuesRun: Bool = false
+        revision: UInt64, salt: UniqueID, _ trial: Trial, continuesRun: Bool = false
     ) throws(Failure) -> Submission {
         let wall = clock.time
         let details = EntryRecord.Details(age: clock.reading, version: runtime.version, salt: salt)
@@ -175,7 +172,7 @@ extension ShardMachine {
             proposal.outcome = CommandResult(json: reply)
             proposal.actions = actions
         }
-        try complete(&proposal, of: command, &record, floor: floor)
+        try complete(&proposal, of: command, &record)
         return .propose(StagedRecord(record.encoded(), proposal))
     }
 

@@ -115,7 +115,7 @@ extension ShardMachine {
     private mutating func earlierReply(to command: CommandRequest, _ fingerprint: CommandFingerprint) throws(Failure)
         -> StoredReply?
     {
-        switch try earlierAttempt(of: command, fingerprint, floor: FormatVersion.atomicRequests) {
+        switch try earlierAttempt(of: command, fingerprint) {
         case .none: return nil
         case .answered(.done(let reply)): return reply
         case .answered(.attach(let index)): return proposals.reply(at: index)
@@ -221,7 +221,7 @@ extension ShardMachine {
             let decided = try step.value.record(decision, of: command.name, bytesMax: settings.stateBytesMax)
             let staged = try stage(
                 decided, of: command, step.fingerprint, at: step.slot, revision: step.revision, salt: step.salt, .none,
-                floor: FormatVersion.atomicRequests, continuesRun: continuesRun)
+                continuesRun: continuesRun)
             // Every decision under a key is recorded, even one without events.
             guard case .propose(let record) = staged else { throw Self.keyMissing }
             return record

@@ -53,7 +53,7 @@ extension ShardMachine {
     /// Without it, a shard that refuses all commands for lack of room would never append the entry that makes room.
     public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
         clock.read(at: instant, wall: wall)
-        guard keys.count >= settings.keysMax(floor: FormatVersion.oldest) / 2,
+        guard keys.count >= settings.keysMax / 2,
             keys.timeUntilRoom(at: clock.reading) == .zero,
             agedFor != keys.forgottenThrough
         else { return nil }

@@ -6,13 +6,8 @@ public struct ShardSettings: Hashable, Sendable {
     public var sessionRepliesMax = 4_096
     /// Bytes of unacknowledged replies of one session. Beyond it, its requests are refused as overload.
     public var sessionReplyBytesMax = 8 << 20
-    /// With this many keys remembered, commands with new keys are refused as overload. The default is 100 million; a
-    /// million while the cluster allows nodes of release 0.3, whose table of keys gets slower as it grows.
-    public var keysMax: Int {
-        get { keysMax(floor: FormatVersion.newest) }
-        set { chosenKeysMax = newValue }
-    }
-    private var chosenKeysMax: Int?
+    /// With this many keys remembered, commands with new keys are refused as overload.
+    public var keysMax = 100_000_000
     /// With this many open messages to one kind, or effects for one handler, commands that add to them are refused.
     public var workMax = 16_384
     /// With this many open timers, commands that add to them are refused.
@@ -48,8 +43,6 @@ public struct ShardSettings: Hashable, Sendable {
     }
 
     package var memory = Memory()
-    /// What a program has set through the deprecated properties.
-    private var requested = Memory()
     private var requestedKeyWindow: Span?
 
     /// Rules broken by a test; empty otherwise.
@@ -59,15 +52,10 @@ public struct ShardSettings: Hashable, Sendable {
 }
 
 extension ShardSettings {
-    package func keysMax(floor: UInt32) -> Int {
-        chosenKeysMax ?? (floor >= FormatVersion.keyWindows ? 100_000_000 : 1_000_000)
-    }
-
     /// How long idempotency keys of all kinds are remembered at least: 1 second to 3650 days, rounded up to seconds.
     ///
     /// A shard's owner sets this time for the shard, unless a longer one was set before. The shard keeps it when the
-    /// setting is removed. After an upgrade from release 0.3 it takes effect with `holdfast cluster finalize`. For one
-    /// kind, use `entities(_:shards:rememberKeysFor:)` or `holdfast kinds set`.
+    /// setting is removed. For one kind, use `entities(_:shards:rememberKeysFor:)` or `holdfast kinds set`.
     public var keysRememberedFor: Span {
         get { requestedKeyWindow ?? Memory().keysFor }
         set { requestedKeyWindow = newValue }
@@ -78,53 +66,5 @@ extension ShardSettings {
         guard let window = requestedKeyWindow, window != Memory().keysFor else { return nil }
         let seconds = window.nanoseconds / 1_000_000_000 + (window.nanoseconds % 1_000_000_000 > 0 ? 1 : 0)
         return .seconds(min(max(seconds, Limits.keyWindowSeconds.lowerBound), Limits.keyWindowSeconds.upperBound))
-    }
-
-    /// Set if the program relies on keys that a shard forgets. The node starts all the same, as it did in release 0.3.
-    package func keyWindowProblem(floor: UInt32) -> String? {
-        let fixed = Memory()
-        if floor < FormatVersion.keyWindows, keysRememberedFor > fixed.keysFor {
-            return
-                "keysRememberedFor takes effect once every node is upgraded and `holdfast cluster finalize` has run. "
-                + "Until then a retry after \(fixed.keysFor.milliseconds / 1_000) seconds may be applied twice"
-        }
-        guard requested.keysMin > fixed.keysMin else { return nil }
-        return "the program raises keysRememberedMin, but beyond its newest \(fixed.keysMin) idempotency keys a shard "
-            + "remembers them by time: a later retry would be applied twice. Set keysRememberedFor instead"
-    }
-
-    /// The deprecated properties that the program has set in vain.
-    package var ignored: [String] {
-        let fixed = Memory()
-        return [
-            ("sessionsMax", requested.sessionsMax != fixed.sessionsMax),
-            ("sessionBytesMax", requested.sessionBytesMax != fixed.sessionBytesMax),
-            ("keysRememberedMin", requested.keysMin != fixed.keysMin),
-            ("keysPerBucket", requested.keysPerBucket != fixed.keysPerBucket),
-        ].filter { $0.1 }.map { $0.0 }
-    }
-
-    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
-    public var sessionsMax: Int {
-        get { Memory().sessionsMax }
-        set { requested.sessionsMax = newValue }
-    }
-
-    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
-    public var sessionBytesMax: Int {
-        get { Memory().sessionBytesMax }
-        set { requested.sessionBytesMax = newValue }
-    }
-
-    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
-    public var keysRememberedMin: Int {
-        get { Memory().keysMin }
-        set { requested.keysMin = newValue }
-    }
-
-    @available(*, deprecated, message: "The same in every cluster. A node warns if it is set.")
-    public var keysPerBucket: Int {
-        get { Memory().keysPerBucket }
-        set { requested.keysPerBucket = newValue }
     }
 }

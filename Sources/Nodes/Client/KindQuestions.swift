@@ -217,10 +217,6 @@ extension KindQuestions {
         if ifRevision != nil { try await requireFinalized(for: "erasing an entity at a revision") }
         while true {
             let traces = await response(home, .traces(of: id.bytes))
-            // Only below format floor 4 do they list anything.
-            if case .failed(let failed) = traces, failed.failure.code == .tooLarge {
-                throw .tooLongToErase(floor: FormatVersion.third)
-            }
             do throws(Failure) {
                 let receipt = try await erase(
                     id.bytes, in: home, traces: try traces.body(), key: key, ifRevision: ifRevision)

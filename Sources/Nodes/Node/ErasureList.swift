@@ -249,15 +249,11 @@ extension ClusterAccess {
         let time = try await status(timeout: timeout).time
         let map = try await clusterMap(timeout: timeout)
         var list = ErasureList(cluster: map.cluster.description, shards: [], completeUntil: time)
-        do throws(Failure) {
-            let acts = try await acts(timeout: timeout)
-            let ancestors = acts.compactMap(\.ancestor)
-            let lacking = acts.compactMap(\.kindWithLostErasures)
-            if !ancestors.isEmpty { list.restoredFrom = ancestors }
-            if !lacking.isEmpty { list.mayLack = lacking }
-        } catch {
-            guard error.code.rawValue == DirectoryRefusal.actsNotRecorded.code.rawValue else { throw error }
-        }
+        let acts = try await acts(timeout: timeout)
+        let ancestors = acts.compactMap(\.ancestor)
+        let lacking = acts.compactMap(\.kindWithLostErasures)
+        if !ancestors.isEmpty { list.restoredFrom = ancestors }
+        if !lacking.isEmpty { list.mayLack = lacking }
         for kind in map.kinds {
             let questions = try await questions(about: kind.name, timeout: timeout)
             for number in 0..<kind.shards {

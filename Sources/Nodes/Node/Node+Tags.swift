@@ -9,9 +9,6 @@ extension Node {
     func register(_ type: any Entity.Type, shards: Int, timeout: Duration = .seconds(10)) async throws(Failure) {
         let kind = type.kind
         let needsTags = type.hasTags || configuration.taggedKinds.contains(kind)
-        if needsTags, try await !ignoringCancellation.allowsTags(timeout: timeout) {
-            throw .needsFinalize("giving the kind “\(kind)” tags")
-        }
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
         change.isTagged = needsTags
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout)

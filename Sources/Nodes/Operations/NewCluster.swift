@@ -85,8 +85,8 @@ enum NewCluster {
         for command in commands {
             var events = try state.decide(command)
             if command == commands.last {
-                events += try acts.dropLast().flatMap { try state.record($0, at: $0.time) }
-                if let beginning = acts.last { events += try state.record(beginning, at: now.milliseconds) }
+                events += acts.dropLast().flatMap { state.record($0, at: $0.time) }
+                if let beginning = acts.last { events += state.record(beginning, at: now.milliseconds) }
             }
             let kind: KindRecord? =
                 if case .registerKind(let name, _, _) = command { kinds.first { $0.name == name } } else { nil }
@@ -119,7 +119,7 @@ enum NewCluster {
             try reader.forEachBatch(of: replica, from: replica.lastIndex) { last = $0.last }
         }
         let now = Self.now
-        let events = try acts.flatMap { try state.record($0, at: now.milliseconds) }
+        let events = acts.flatMap { state.record($0, at: now.milliseconds) }
         let entry = try entry(DirectoryEvents(events, isTagged: false), after: last, at: now)
         var batch = WriteBatch()
         batch.append(.directory, [entry])

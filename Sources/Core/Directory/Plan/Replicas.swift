@@ -102,7 +102,7 @@ struct ReplicaPlan {
         changesLeft = settings.placementsMax
         zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZones))
         copysets =
-            isRepairOnly || directory.formatFloor < FormatVersion.copysets
+            isRepairOnly
             ? directory.copysets : Copysets.divide(ready, from: directory.copysets, zones)
         let hasCopysets = !copysets.isEmpty && !isRepairOnly && !settings.broken.contains(.ignoreCopysets)
         for (number, record) in directory.kinds.enumerated() {

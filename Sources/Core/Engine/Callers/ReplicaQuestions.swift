@@ -95,7 +95,7 @@ extension Engine {
         }
         if isFenced(replica), replica.servingTerm == fence.point.term {
             var point = fence.point
-            let outbox = replica.shard.backlogs(floor: formatFloor).filter {
+            let outbox = replica.shard.backlogs().filter {
                 $0.queue.type == .message && $0.count > 0
             }
             if !outbox.isEmpty { point.messages = outbox.reduce(0) { $0 + $1.count } }

@@ -105,7 +105,7 @@ extension Engine {
         let span = command.traceparent.flatMap { spans?.start("decide", $0) }
         crashGuard.willRun(command)
         let submission = replica.shard.submit(
-            request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
+            request, wall: time, at: now, salt: salt(), trial: pending.trial)
         crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
         span?.end(nil)
         if case .propose = submission, let failure = refusal(of: pending, by: replica) {

@@ -40,10 +40,10 @@ extension Engine {
         switch read {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
-        case .traces where formatFloor >= FormatVersion.longErasures:
+        case .traces:
             let position = ShardMachine.Traces(through: replica.applied.rawValue, entries: [], keys: [], first: .zero)
             return respondOnceConfirmed(.json(position), after: replica.applied, for: pending, in: replica)
-        case .events, .traces, .erasures: break
+        case .events, .erasures: break
         case .work(let after, let isParkedOnly, let filter):
             return listWork(pending, replica, filter, after: after, isParkedOnly: isParkedOnly)
         case .flow(let wait): return waitForFlow(wait, pending, replica)
@@ -99,9 +99,8 @@ extension Engine {
                 return respond(to: origin, .failed(.notLeader))
             }
             read(.list(selection, changed: changed, quarantined: shard.quarantines), of: replica, for: origin)
-        case .traces(let entity): read(.traces(of: entity), of: replica, for: origin)
         case .erasures(let first): read(.erasures(from: first), of: replica, for: origin)
-        case .work, .flow, .status, .erasureProgress:
+        case .work, .flow, .status, .traces, .erasureProgress:
             return respond(to: origin, .failed(.notLeader))
         case .events(let selection):
             let end = LogCursor(index: replica.applied, term: shard.appliedTerm)

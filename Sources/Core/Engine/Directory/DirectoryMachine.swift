@@ -51,7 +51,7 @@ struct DirectoryMachine {
         _ command: DirectoryCommand, request id: UniqueID?, predecessor: NodeID?, on node: NodeID, peers: Peers,
         _ settings: EngineSettings, runs: (String, NodeID) -> Bool
     ) throws(DirectoryRefusal) -> (events: [DirectoryEvent], request: String?) {
-        let request = newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
+        let request = id?.description
         if let request, newest.requests.contains(request) { return ([], nil) }
         if case .finalizeFormat(let floor) = command { try checkReaders(of: floor, besides: node, peers) }
         var events = try newest.decide(command) { kind, peer in runs(kind, peer) }

@@ -138,9 +138,6 @@ extension Engine {
     }
 
     func findArchiveProblems() -> [Problem] {
-        if settings.expectsArchive, directory?.isFounded == true, formatFloor < FormatVersion.archives {
-            return [Problem(.archiveBehind, nodes: [], DirectoryRefusal.archiveNeedsFormat.message)]
-        }
         guard let term = directoryReplica?.servingTerm, let record = directory?.archiving, record.archiver != nil
         else { return [] }
         archiveWatch.watch(in: term, archive: record.archive, now: now)

@@ -38,9 +38,6 @@ extension Engine {
             if case .registerKind(let name, _, _) = change.command, settings.taggedKinds.contains(name) {
                 change.isTagged = true
             }
-            guard !change.isTagged || replica.directory.newest.formatFloor >= FormatVersion.atomicRequests else {
-                return reject(pending, RequestFailure(.invalid, .needsFinalize("a kind with tags")))
-            }
             decide(
                 change.command, request: change.request, predecessor: change.predecessor, isTagged: change.isTagged,
                 pending, replica)
@@ -87,23 +84,14 @@ extension Engine {
 
     private func answer(_ request: OperatorLogRequest, _ pending: OpenRequest, _ replica: DirectoryReplica) {
         let directory = replica.directory
-        do throws(DirectoryRefusal) {
-            switch request {
-            case .recordAct(let act): record(try directory.newest.record(act, at: wall.milliseconds), pending, replica)
-            case .listActs:
-                try directory.newest.checkThatActsAreRecorded()
-                respondOnceConfirmed(
-                    .json(directory.newest.acts), after: directory.newestIndex, for: pending, in: replica)
-            }
-        } catch {
-            refuse(error, pending, replica)
+        switch request {
+        case .recordAct(let act): record(directory.newest.record(act, at: wall.milliseconds), pending, replica)
+        case .listActs:
+            respondOnceConfirmed(.json(directory.newest.acts), after: directory.newestIndex, for: pending, in: replica)
         }
     }
 
     private func answer(_ request: ArchiveRequest, _ pending: OpenRequest, _ replica: DirectoryReplica) {
-        guard replica.directory.newest.formatFloor >= FormatVersion.archives else {
-            return refuse(.archiveNeedsFormat, pending, replica)
-        }
         archiveWatch.watch(in: replica.servingTerm, archive: directory?.archiving.archive, now: now)
         let old = replica.directory.newest.archiving
         let result = archiveWatch.handle(request, to: old, now: now)

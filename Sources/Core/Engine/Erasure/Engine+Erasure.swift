@@ -11,7 +11,7 @@ extension Engine {
     func erase(_ request: ErasureRequest, _ pending: OpenRequest, _ replica: ShardReplica) {
         guard
             var erasure = PendingErasure(
-                request, pending, group: replica.group, term: replica.raft.term, formatFloor: formatFloor)
+                request, pending, group: replica.group, term: replica.raft.term)
         else { return reject(pending, .malformed("the traces of the entity cannot be read")) }
         if let step = erasure.begin(in: replica.shard, replica.raft, erasureConditions(of: replica), settings) {
             _ = perform(step, for: pending, in: replica)
@@ -30,9 +30,7 @@ extension Engine {
 
     /// The result of `JournalRead.Subject.traces`.
     package func tracesRead(_ token: UInt64, _ traces: ShardMachine.Traces) {
-        // Otherwise the caller has given up, and encoding a million keys would hold the loop.
-        guard reads.contains(token) else { return }
-        guard let group = erasures.group(of: token) else { return readEnded(token, .json(traces)) }
+        guard reads.contains(token), let group = erasures.group(of: token) else { return }
         if erasures.searchEnded(token, in: group, finding: traces) { continueErasures(in: group) }
     }
 
@@ -65,7 +63,7 @@ extension Engine {
 
     private func erasureConditions(of replica: ShardReplica) -> PendingErasure.Conditions {
         PendingErasure.Conditions(
-            isFenced: isFenced(replica), diskFailure: disk.isImpaired ? disk.failure : nil, formatFloor: formatFloor,
+            isFenced: isFenced(replica), diskFailure: disk.isImpaired ? disk.failure : nil,
             time: time, now: now)
     }
 

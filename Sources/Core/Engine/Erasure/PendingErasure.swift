@@ -51,7 +51,6 @@ struct PendingErasure {
         var isFenced: Bool
         /// Why the disk accepts no new entries; nil if it does.
         var diskFailure: RequestFailure?
-        var formatFloor: UInt32
         var time: WallTime
         var now: Instant
     }
@@ -69,7 +68,7 @@ struct PendingErasure {
     private var later: [Entry] = []
 
     /// Nil if the request is malformed.
-    init?(_ erasure: ErasureRequest, _ request: OpenRequest, group: GroupID, term: Term, formatFloor: UInt32) {
+    init?(_ erasure: ErasureRequest, _ request: OpenRequest, group: GroupID, term: Term) {
         // Of the traces that the caller sends, only their position is used.
         struct Position: Decodable { var through: UInt64 }
         guard let position = try? JSON.decode(Position.self, from: erasure.traces) else { return nil }
@@ -78,8 +77,7 @@ struct PendingErasure {
         self.term = term
         entity = erasure.entity
         begun = LogIndex(position.through)
-        // Members of release 0.3 would not remember the key.
-        key = formatFloor >= FormatVersion.erasureKeys ? erasure.key : nil
+        key = erasure.key
         expectedRevision = erasure.expectedRevision
     }
 
@@ -106,8 +104,8 @@ struct PendingErasure {
         if let step = obstacle(in: shard, conditions, settings) ?? revisionObstacle(in: shard) { return step }
         let pepper = shard.erasurePepper(orElse: salt())
         guard indexing.index(&shard, by: pepper, settings) else { return .keepIndexing }
-        let (time, now, floor) = (conditions.time, conditions.now, conditions.formatFloor)
-        if traces.hasExcessKeys, floor >= FormatVersion.longErasures {
+        let (time, now) = (conditions.time, conditions.now)
+        if traces.hasExcessKeys {
             do throws(Failure) {
                 return .proposeKeys(try shard.excessKeysRecord(from: &traces, wall: time, at: now, salt: salt()))
             } catch {
@@ -115,7 +113,7 @@ struct PendingErasure {
             }
         }
         switch shard.submitErasure(
-            of: entity, traces, later: later, key: key, wall: time, at: now, salt: salt(), floor: floor)
+            of: entity, traces, later: later, key: key, wall: time, at: now, salt: salt())
         {
         case .propose(let keys, let record, let revision): return .propose(keys: keys, record, revision: revision)
         case .done(let earlier): return .respond(earlier)

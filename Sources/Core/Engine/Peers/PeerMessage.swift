@@ -75,7 +75,6 @@ struct ProgramReport: Codable, Equatable {
 
     /// Sorted by name.
     var kinds: [Kind]
-    /// Empty below format floor 3.
     var forms: [FormReport] = []
 }
 

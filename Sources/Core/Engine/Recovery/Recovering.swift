@@ -87,8 +87,7 @@ extension Engine {
             replica.raft.isFrozen, replica.raft.term.epoch == record.epoch, var events = directory.events(of: record)
         else { throw .otherRecovery }
         for event in events { directory.apply(event) }
-        // The events have raised the format floor, so it is not refused.
-        events += (try? directory.record(act, at: wall.milliseconds)) ?? []
+        events += directory.record(act, at: wall.milliseconds)
         let entry = DirectoryMachine.record(of: events, at: wall)
         guard entry.events.count <= 2 * Limits.payloadBytesMax else {
             throw RequestFailure(.invalid, .tooLarge, "\(record.takeovers.count) shards are too many for a recovery")

@@ -42,11 +42,9 @@ extension Engine {
         guard hasOtherForm(replica, on: node), let serving = replica.shard.forms.newest else { return report }
         report.difference = own.difference(from: serving)
         let remedy = "start the previous program again, or raise the kind's `version` and convert"
-        // Nodes of release 0.3 would quarantine the states that they cannot rebuild.
-        let keepsStates = own.hasState(of: serving) && formatFloor >= FormatVersion.keptStates
         if !own.readsEvents(of: serving) {
             report.obstacle = "It cannot read all stored events: \(remedy) them in `upcasts`"
-        } else if !keepsStates,
+        } else if !own.hasState(of: serving),
             settings.retainedEntries(of: replica.kind) != nil || replica.raft.firstAvailable > LogIndex(1)
         {
             report.obstacle = "It cannot rebuild states, as events are trimmed: \(remedy) the states in `upgrade`"

@@ -8,10 +8,6 @@ internal import HoldfastShards
 extension Engine {
     /// An operator's or a program's request; answered once the shard has that window.
     func change(_ change: KeyWindowChange, _ pending: OpenRequest, _ replica: ShardReplica) {
-        guard formatFloor >= FormatVersion.keyWindows else {
-            // The caller may know of the floor before this node does.
-            return reject(pending, RequestFailure(.notCommitted, .needsFinalize(KeyWindowChange.feature)))
-        }
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let done = Response.document(Array("{}".utf8))
         let chosen = replica.shard.chosenKeyWindow
@@ -37,7 +33,7 @@ extension Engine {
         if hasManyKeys(replica), let payload = replica.shard.agingRecord(wall: time, at: now, salt: salt()) {
             _ = propose(payload, in: replica)
         }
-        guard let own = settings.shard.keyWindow, formatFloor >= FormatVersion.keyWindows,
+        guard let own = settings.shard.keyWindow,
             !StableName.isReserved(replica.kind), (replica.shard.chosenKeyWindow ?? .zero) < own
         else { return }
         _ = propose(keyWindow: own, in: replica)
@@ -53,7 +49,7 @@ extension Engine {
     }
 
     /// The most keys that a shard owned here accepts.
-    var keysMax: Int { settings.shard.keysMax(floor: formatFloor) }
+    var keysMax: Int { settings.shard.keysMax }
 
     /// Whether the shard has half of them.
     func hasManyKeys(_ replica: ShardReplica) -> Bool { replica.shard.keyCount > (keysMax - 1) / 2 }

@@ -119,9 +119,7 @@ extension Engine {
         }
     }
 
-    private func recordsForm(_ replica: ShardReplica) -> Bool {
-        replica.shard.runtime.form != nil && formatFloor >= FormatVersion.forms
-    }
+    private func recordsForm(_ replica: ShardReplica) -> Bool { replica.shard.runtime.form != nil }
 
     /// Appends the entry that activates a version; nil if that is not possible now.
     private func append(_ version: UInt32, to replica: ShardReplica) -> LogIndex? {
@@ -186,7 +184,7 @@ extension Engine {
     var ownKinds: ProgramReport {
         let kinds = runtimes.values.map { ProgramReport.Kind(name: $0.name, version: $0.version) }
         return ProgramReport(
-            kinds: kinds.sorted { $0.name < $1.name }, forms: formatFloor >= FormatVersion.forms ? ownForms : [])
+            kinds: kinds.sorted { $0.name < $1.name }, forms: ownForms)
     }
 }
 

@@ -74,7 +74,7 @@ extension ShardMachine {
         return chosen
     }
 
-    /// Takes one entry's worth of the excess keys out of the traces; from format floor 4 on.
+    /// Takes one entry's worth of the excess keys out of the traces.
     /// - Returns: a record to append. No other erasure may come between it and the one of these traces.
     package mutating func excessKeysRecord(
         from traces: inout Traces, wall: WallTime, at instant: Instant, salt: UniqueID
@@ -120,10 +120,10 @@ extension ShardMachine {
     /// - Parameters:
     ///   - traces: the entity's entries in the journal.
     ///   - later: at least the entity's entries after `traces.through`.
-    ///   - key: the request's idempotency key; from format floor 4 on.
+    ///   - key: the request's idempotency key.
     package mutating func submitErasure(
         of entity: [UInt8], _ traces: Traces, later: [Entry], key: [UInt8]? = nil, wall: WallTime, at instant: Instant,
-        salt: UniqueID, floor: UInt32 = FormatVersion.newest
+        salt: UniqueID
     ) -> ErasureSubmission {
         do throws(Failure) {
             try checkErasure(of: entity)
@@ -173,11 +173,14 @@ extension ShardMachine {
                 first: first)
             erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
             erasure.time = (TagErasure.time(ofRevision: revision) ?? clock.time).milliseconds
-            let parts = floor >= FormatVersion.longErasures ? erasure.takeExcessKeys() : []
+            let parts = erasure.takeExcessKeys()
             var records: [[UInt8]] = []
             for action in parts + [.erase(erasure)] {
                 guard let json = try? write([action], as: "the erasure") else {
-                    throw Failure.tooLongToErase(floor: floor)
+                    throw Failure(
+                        .tooLarge,
+                        "the entity's history does not fit one erasure; nothing was erased. Erase it again after the "
+                            + "shard's next checkpoint")
                 }
                 records.append(self.payload(of: .actions(json), wall: wall, at: instant, salt: salt))
             }

@@ -13,14 +13,14 @@ extension ShardMachine {
     }
 
     mutating func earlierAttempt(
-        of command: CommandRequest, _ fingerprint: CommandFingerprint, floor: UInt32
+        of command: CommandRequest, _ fingerprint: CommandFingerprint
     ) throws(Failure) -> Earlier {
         switch command.request {
         case nil: .none
         case .session(let request):
             try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened))
         case .key(let key):
-            try earlierAttempt(of: command, KeyTable.Key(entity: command.entity, key: key), fingerprint, floor: floor)
+            try earlierAttempt(of: command, KeyTable.Key(entity: command.entity, key: key), fingerprint)
         }
     }
 
@@ -98,7 +98,7 @@ extension ShardMachine {
     }
 
     private mutating func earlierAttempt(
-        of command: CommandRequest, _ key: KeyTable.Key, _ fingerprint: CommandFingerprint, floor: UInt32
+        of command: CommandRequest, _ key: KeyTable.Key, _ fingerprint: CommandFingerprint
     ) throws(Failure) -> Earlier {
         guard Limits.requestKeyBytes.contains(key.key.count), isUTF8(key.key) else {
             throw Failure(
@@ -128,7 +128,7 @@ extension ShardMachine {
         if case .unknown = found { return .keyUnknown(key.key) }
         if let first = command.firstSentAfter, first < keys.forgottenThrough { throw Self.forgotten }
         if fingerprint.isLookup { return .none }
-        guard keys.count + proposals.keyCount < settings.keysMax(floor: floor) else { throw tooManyKeys() }
+        guard keys.count + proposals.keyCount < settings.keysMax else { throw tooManyKeys() }
         return .none
     }
 

@@ -12,7 +12,7 @@ extension ShardMachine {
     /// What the newest entry has set, including this owner's proposals; nil for the default.
     package var chosenKeyWindow: Span? { mutating get { proposedKeyWindow ?? keys.chosenWindow } }
 
-    /// A record that sets the window, from format floor 4 on. Call `proposed(keyWindow:)` once it is in the log.
+    /// A record that sets the window. Call `proposed(keyWindow:)` once it is in the log.
     /// - Parameter version: the code version that serves the shard.
     package mutating func keyWindowRecord(
         _ window: Span, version: UInt32, wall: WallTime, at instant: Instant, salt: UniqueID

@@ -42,24 +42,22 @@ package struct Backlog: Hashable, Sendable {
 
 extension ShardMachine {
     /// The queues that have had items since this replica started.
-    /// - Parameter floor: the cluster's format floor.
-    package mutating func backlogs(floor: UInt32) -> [Backlog] {
+    package mutating func backlogs() -> [Backlog] {
         work.queues.map {
             Backlog(
-                queue: $0.queue, count: $0.count, limit: limit(of: $0.queue, floor: floor),
+                queue: $0.queue, count: $0.count, limit: limit(of: $0.queue),
                 failure: schedule?.failure(in: $0.queue))
         }
     }
 
-    /// Below format floor 3, every checkpoint writes all timers, so they get no more room than messages.
     @inline(__always)
-    private func limit(of queue: WorkQueue, floor: UInt32) -> Int {
+    private func limit(of queue: WorkQueue) -> Int {
         guard queue.type == .timer else { return settings.workMax }
-        return min(floor >= FormatVersion.workRows ? settings.timersMax : settings.workMax, timersInMemoryMax)
+        return min(settings.timersMax, timersInMemoryMax)
     }
 
     /// Refuses a decision that adds to a full queue and leaves more waiting than before.
-    mutating func checkRoom(for actions: [Action], of command: CommandRequest, floor: UInt32) throws(Failure) {
+    mutating func checkRoom(for actions: [Action], of command: CommandRequest) throws(Failure) {
         // A timer or follow-up has no caller who could try again.
         guard command.work == nil, work.count >= min(settings.workMax, settings.timersMax, timersInMemoryMax) else {
             return
@@ -69,7 +67,7 @@ extension ShardMachine {
         let isMessage = command.request?.isFromShard ?? false
         for queue in actions.lazy.map(\.queue) where growth[queue, default: 0] > 0 {
             let count = work[queue]?.count ?? 0
-            let limit = limit(of: queue, floor: floor)
+            let limit = limit(of: queue)
             // Messages that cause messages get twice the room: else a queue that callers filled could wait for itself.
             guard (isMessage && queue.type == .message ? count / 2 : count) >= limit else { continue }
             let advice =
@@ -77,8 +75,6 @@ extension ShardMachine {
                 case .message, .effect: "`outbox list` shows why they wait"
                 case .timer where limit == timersInMemoryMax:
                     "The node has no memory for more timers. Give the nodes more memory, or try again when some timers have fired"
-                case .timer where floor < FormatVersion.workRows:
-                    "`cluster finalize` raises it to \(settings.timersMax)"
                 case .timer: "Try again when some have fired or were cancelled"
                 }
             throw Failure(

@@ -203,7 +203,7 @@ extension ShardMachine {
 
     /// Adds what the record contains beside the events.
     mutating func complete(
-        _ proposal: inout Proposal, of command: CommandRequest, _ record: inout EntryRecord, floor: UInt32
+        _ proposal: inout Proposal, of command: CommandRequest, _ record: inout EntryRecord
     ) throws(Failure) {
         if let id = command.work {
             if let message = proposal.outcome.refusalMessage, work[id]?.due == nil {
@@ -218,10 +218,10 @@ extension ShardMachine {
         }
         guard !proposal.actions.isEmpty else { return }
         if proposal.actions.contains(where: \.isTimerUnlessPending) {
-            proposal.actions = try keepingPendingTimers(proposal.actions, of: command, floor: floor)
+            proposal.actions = keepingPendingTimers(proposal.actions, of: command)
             guard !proposal.actions.isEmpty else { return }
         }
-        try checkRoom(for: proposal.actions, of: command, floor: floor)
+        try checkRoom(for: proposal.actions, of: command)
         // A follow-up continues its item's flow. Every other command begins one.
         let flow =
             if let id = command.work, let item = work[id], item.due == nil { item.order.flow } else { UInt64?(0) }
@@ -234,15 +234,15 @@ extension ShardMachine {
                 let due = if let kept { kept } else { try schedule.next(after: now) }
                 order.after = (due - now).wholeMilliseconds
                 proposal.actions[position] = .timer(order)
-            case .tell where floor >= FormatVersion.flows: proposal.actions[position].flow = flow
-            case .perform(var order) where floor >= FormatVersion.effectNonces:
+            case .tell: proposal.actions[position].flow = flow
+            case .perform(var order):
                 order.nonce = Self.nonce(record.details!.salt)
                 order.flow = flow
                 proposal.actions[position] = .perform(order)
             default: break
             }
         }
-        if floor >= FormatVersion.bytewiseTimers, proposal.actions.contains(where: \.changesTimer) {
+        if proposal.actions.contains(where: \.changesTimer) {
             proposal.actions.append(.compareBytes)
         }
         record.details!.actions = try write(
@@ -250,16 +250,8 @@ extension ShardMachine {
     }
 
     /// The actions without the timers that give way to a pending one.
-    ///
-    /// Needs format 4: older entries confuse the timers of ids that Swift calls equal, and an owner of release 0.3
-    /// would park a counter's expiry, whose command it does not know.
     @inline(never)
-    private func keepingPendingTimers(_ actions: [Action], of command: CommandRequest, floor: UInt32) throws(Failure)
-        -> [Action]
-    {
-        guard floor >= FormatVersion.pendingTimers else {
-            throw .needsFinalize("the expiry or timer that \(command.name) sets")
-        }
+    private func keepingPendingTimers(_ actions: [Action], of command: CommandRequest) -> [Action] {
         var isSet: [TimerKey: Bool] = [:]
         return actions.compactMap { action in
             guard let key = TimerKey(action, of: command.entity) else { return action }

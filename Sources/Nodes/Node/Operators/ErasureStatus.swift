@@ -56,11 +56,6 @@ extension KindQuestions {
     /// earlier ones.
     fileprivate func lastErasure(of id: EntityID?, in shard: Int) async throws(Failure) -> LogIndex? {
         let erased = if let id { try await erasures(of: id, in: shard) } else { try await erasures(in: shard).erased }
-        guard erased.allSatisfy({ $0.index != nil }) else {
-            throw Failure(
-                .unavailable, "the shard's leader runs release 0.3, which does not tell where an erasure is; upgrade it"
-            )
-        }
         return erased.compactMap(\.index).max()
     }
 

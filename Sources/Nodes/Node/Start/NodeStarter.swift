@@ -65,11 +65,6 @@ struct NodeStarter: Sendable {
         } catch {
             throw NodeError(error.code, error.message)
         }
-        for name in configuration.engine.shard.ignored {
-            configuration.logger.warning(
-                "a setting has no effect, as it is the same in every cluster: remove it",
-                metadata: ["setting": "engine.shard.\(name)"])
-        }
         for testSwitch in TestSwitch.allCases where testSwitch.isOn {
             configuration.logger.warning(
                 "a switch for tests is on: unset it, unless this is a test",
@@ -143,11 +138,6 @@ struct NodeStarter: Sendable {
             let (recorder, last) = openExecutionFile()
             let engine = makeEngine(
                 membership, recovery, runtimes, watchdog, recorder, last, address: try NodeAddress(advertised))
-            // A node that founds a cluster or joins one knows no floor yet.
-            let floor = engine.directory?.isFounded == true ? engine.formatFloor : FormatVersion.newest
-            if let problem = configuration.engine.shard.keyWindowProblem(floor: floor) {
-                configuration.logger.error("\(problem)")
-            }
             warnOfUnknownRetainedKinds(known: runtimes.map(\.name) + (engine.directory?.kinds.map(\.name) ?? []))
             let core = NodeLoop(
                 loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog,
