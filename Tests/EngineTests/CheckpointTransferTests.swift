@@ -31,7 +31,6 @@ final class BytesInMemory: CheckpointBytes {
         var state = ShardCheckpoint(
             index: point.index, term: point.term, checksum: 5, forgottenOpened: 0, keysForgottenThrough: .zero,
             meta: Array(#"{"newestKey":0,"keyBuckets":[],"graveyard":{"rows":40}}"#.utf8))
-        state.ordersKeys = true
         for number in UInt8(1)...40 {
             let index = LogIndex(UInt64(number))
             let reply = StoredReply(
@@ -104,7 +103,7 @@ final class BytesInMemory: CheckpointBytes {
         #expect(parts.flatMap(\.entities).map(\.entity) == state.entities.map(\.entity))
         #expect(parts.flatMap(\.keys) == state.keys && parts.flatMap(\.tombstones) == state.tombstones)
         for part in parts {
-            #expect(part.ordersKeys && part.entities.count + part.keys.count + part.tombstones.count <= 3)
+            #expect(part.entities.count + part.keys.count + part.tombstones.count <= 3)
         }
         let index = installed?.parsed?.restored.keyIndex.take()
         for row in state.keys {

@@ -54,12 +54,4 @@ import Testing
         let (_, replica) = try node(changing: count, isReporting: isReporting)
         #expect(replica.checkpoints.written == replica.applied)
     }
-
-    @Test(arguments: [FormatVersion.third, FormatVersion.fourth])
-    func `slices need format floor 4, as release 0.3 would ignore staged states`(floor: UInt32) throws {
-        let (_, replica) = try node(changing: 1_100, isReporting: true, ticks: false)
-        _ = replica.shard.beginCheckpoint(floor: floor)
-        let state = replica.shard.makeCheckpoint()
-        #expect(state?.allowsSlices == (floor == FormatVersion.fourth))
-    }
 }

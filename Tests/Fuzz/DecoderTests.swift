@@ -21,11 +21,11 @@ import Testing
         for seed in target.seeds { #expect(throws: Never.self) { try target.run(seed) } }
     }
 
-    @Test func `a checkpoint of each format is encoded again as the same bytes`() throws {
+    @Test func `a checkpoint of each format is read whole`() throws {
         let seeds = FuzzTarget.checkpoint.seeds
         #expect(seeds.map(\.first) == [1, 2, 3, 4, 5])
         let read = try seeds.map { try ShardCheckpoint(encoded: $0) }
-        #expect(read.map { $0.encoded() } == seeds)
+        #expect(read.map { $0.encoded() } == FuzzTarget.checkpoint.checkpoints.map { $0.encoded() })
         #expect(read.last?.work.count == 3 && read.last?.tombstones.count == 2)
     }
 

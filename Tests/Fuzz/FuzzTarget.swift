@@ -71,15 +71,14 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         try same(encoded, as: sealed)
     }
 
-    /// Format 1 has one encoding for each checkpoint. Later formats have several: they contain JSON and sets, and the
-    /// writer chooses the oldest format that fits. A digest is taken of the bytes that were sent, so that does no harm.
+    /// A checkpoint has several encodings: it contains JSON and sets, and older formats are read. A digest is taken of
+    /// the bytes that were sent, so that does no harm.
     private func checkpoint(_ bytes: [UInt8]) throws {
         let read = try ShardCheckpoint(encoded: bytes)
         let once = read.encoded()
-        guard bytes[0] > 1 else { return try same(once, as: bytes) }
         guard let again = try? ShardCheckpoint(encoded: once), again.encoded() == once,
             again.entities.map({ $0.stored() }) == read.entities.map({ $0.stored() }),
-            (again.work, again.tombstones, again.ordersKeys) == (read.work, read.tombstones, read.ordersKeys)
+            (again.work, again.tombstones) == (read.work, read.tombstones)
         else { throw Ambiguous(description: "\(bytes) is read as \(once)") }
     }
 

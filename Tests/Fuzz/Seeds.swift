@@ -26,7 +26,7 @@ extension FuzzTarget {
                 Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(9)]).encoded(),
                 Configuration.none.encoded(),
             ]
-        case .checkpoint: checkpoints.map { $0.encoded() }
+        case .checkpoint: encodedCheckpoints
         case .json:
             [
                 #"{"a":[1,-2.5e3,true,null,"ü\n\u00e9\ud83d\ude00"],"b":{}}"#, "[]", "\"\"", "-0.0",
@@ -166,9 +166,9 @@ extension FuzzTarget {
         .cluster(
             .replica(
                 ReplicaInquiry(
-                    node: NodeID(1), group: GroupID(2), question: .entries(from: LogIndex(3), through: LogIndex(9))))),
+                    node: NodeID(1), group: GroupID(2), .entries(from: LogIndex(3), through: LogIndex(9))))),
         .cluster(
-            .replica(ReplicaInquiry(node: NodeID(1), group: GroupID(2), question: .hold(cut: 7, milliseconds: 500)))),
+            .replica(ReplicaInquiry(node: NodeID(1), group: GroupID(2), .fence(backup: 7, milliseconds: 500)))),
     ]
 
     private static let expired = {
@@ -190,7 +190,14 @@ extension FuzzTarget {
     ]
 
     /// One of each format.
-    private var checkpoints: [ShardCheckpoint] {
+    /// One of each format. An older format is the newest one without the parts at its end that it lacks.
+    private var encodedCheckpoints: [[UInt8]] {
+        zip(checkpoints, [8, 8, 4, 1, 0]).enumerated().map { position, seed in
+            [UInt8(position + 1)] + seed.0.encoded().dropFirst().dropLast(seed.1)
+        }
+    }
+
+    var checkpoints: [ShardCheckpoint] {
         var versioned = wholeCheckpoint
         versioned.entities.append(EntityRow(entity: [67], stored: StoredState(revision: 1, state: [49], version: 2)))
         var working = versioned
@@ -210,7 +217,11 @@ extension FuzzTarget {
         }
         var timed = erased
         timed.tombstones[0].time = 9
-        return [wholeCheckpoint, versioned, working, erased, timed]
+        // Formats 1 and 4 lack a field within each of these rows.
+        var plain = wholeCheckpoint
+        plain.entities = []
+        erased.tombstones.removeFirst()
+        return [plain, versioned, working, erased, timed]
     }
 
     private var wholeCheckpoint: ShardCheckpoint {

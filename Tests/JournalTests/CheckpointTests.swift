@@ -76,7 +76,7 @@ import Testing
         try file.write(batch { [later, second] in $0.checkpoint(group1, at: later, second) })
         found = try reader.load(
             group1,
-            [want("alice", key: "k2"), want("böb"), want("carol"), want("bob", key: "k9"), want("alice", key: "k1")])
+            [want("alice"), want("böb"), want("carol"), want("bob", key: "k9"), want("alice", key: "k1")])
         #expect(found.map { $0.state?.revision } == [2, 7, 1, nil, 2])
         #expect(found.map(\.key) == [nil, nil, nil, reply(14, refusal: "no"), reply(6, refusal: "no")])
 
@@ -172,7 +172,7 @@ import Testing
         #expect(try folder.rows("SELECT count(*) FROM journal") == ["10"])
         #expect(try folder.rows("SELECT entity FROM entities") == ["bob"])
         #expect(try folder.rows("SELECT count(*) FROM sessions") == ["0"])
-        #expect(try folder.rows("SELECT count(*) FROM request_keys") == ["0"])
+        #expect(try folder.rows("SELECT count(*) FROM key_answers") == ["0"])
         try file.close()
         let (again, recovery) = try JournalFile.opened(folder)
         #expect(recovery.groups[0].log.base == point)
@@ -233,7 +233,7 @@ import Testing
         var slices = 0
         while try file.reclaim() { slices += 1 }
         #expect(slices >= 5)
-        for table in ["journal", "segments", "entities", "request_keys", "discards", "checkpoints"] {
+        for table in ["journal", "segments", "entities", "key_answers", "discards", "checkpoints"] {
             #expect(try folder.rows("SELECT count(*) FROM \(table)") == ["0"], "\(table)")
         }
         try file.close()

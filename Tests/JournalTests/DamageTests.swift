@@ -172,7 +172,7 @@ import Testing
         ("UPDATE entities SET revision = 4", "the checksum of an entity of replica 1", false),
         ("UPDATE entities SET unapplied = '[]'", "the checksum of an entity of replica 1", false),
         ("UPDATE sessions SET acknowledged_below = 4", "the checksum of session", true),
-        ("UPDATE request_keys SET reply = '2'", "the checksum of a request key", false),
+        ("UPDATE key_answers SET reply = '2'", "the checksum of a request key", false),
         ("UPDATE peers SET start = 9", "node 3 in table `peers` is wrong", true),
         ("UPDATE peers SET address = 'h:2'", "node 3 in table `peers` is wrong", true),
     ]
@@ -217,7 +217,7 @@ import Testing
         let folder = Folder()
         try journal(folder)
         try folder.sql(
-            "UPDATE entities SET state = '[]'; UPDATE request_keys SET reply = '2'; UPDATE journal SET reply = '7' WHERE position = 3"
+            "UPDATE entities SET state = '[]'; UPDATE key_answers SET reply = '2'; UPDATE journal SET reply = '7' WHERE position = 3"
         )
         let reader = try JournalReader(directory: folder.path)
         let state = LoadRequest(entity: [65], wantsState: true, key: nil, checkpoint: .zero)

@@ -18,14 +18,14 @@ import Testing
     }
 
     /// Writes the same journal every time, including its UUIDs.
-    private func make(_ folder: Folder, version: Int) throws {
+    private func make(_ folder: Folder) throws {
         var options = JournalOptions()
         options.fileID = UniqueID(high: 0x1111_2222_3333_4444, low: 0x8555_6666_7777_8888)
         options.process = UniqueID(high: 0x2222_3333_4444_4555, low: 0x8666_7777_8888_9999)
         options.rowsPerFlush = 6
         options.rowsPerIndexRun = 8
         let (file, _) = try JournalFile.opened(folder, options)
-        file.mayUseNewestSchema = version >= 8
+        file.mayUseNewestSchema = true
         try file.write(
             batch {
                 $0.adoptCluster(UniqueID(high: 1, low: 2), node: NodeID(3), name: "east")
@@ -67,10 +67,9 @@ import Testing
                 reply: refused)
         ]
         (state.forgottenOpened, state.meta) = (4, Array("{}".utf8))
-        if version >= 7 { try state.addTimers([1, 2], total: 2) }
-        if version >= 8 { try state.addTombstone(5) }
-        if version >= 10 { state.tombstones[0].time = 78 }
-        state.ordersKeys = version >= 8
+        try state.addTimers([1, 2], total: 2)
+        try state.addTombstone(5)
+        state.tombstones[0].time = 78
         try file.write(
             batch { [point, state] in
                 $0.checkpoint(group1, at: point, state)
@@ -112,9 +111,9 @@ import Testing
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",
     ]
 
-    @Test(arguments: [6, 7, 8, 10]) func `a version is written as it was when it shipped`(version: Int) throws {
-        let (now, then) = (Folder(), Folder())
-        try make(now, version: version)
+    @Test func `the newest version is written as it was when it shipped`() throws {
+        let (now, then, version) = (Folder(), Folder(), JournalFile.newestSchema)
+        try make(now)
         if ProcessInfo.processInfo.environment["HOLDFAST_WRITE_GOLDEN"] == "\(version)" {
             try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(version).path)
         }

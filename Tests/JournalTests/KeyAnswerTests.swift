@@ -40,10 +40,10 @@ import Testing
                 outcome: CommandResult(json: Array("1".utf8))))
     }
 
-    private func write(_ keys: [KeyRow], isOrdered: Bool = true, scrubs: [Scrub] = []) throws {
+    private func write(_ keys: [KeyRow], scrubs: [Scrub] = []) throws {
         let entry = log.entry(1, .empty, [])
         var (point, state) = checkpoint(entry)
-        (state.keys, state.ordersKeys, state.keysForgottenThrough, state.scrubs) = (keys, isOrdered, forgotten, scrubs)
+        (state.keys, state.keysForgottenThrough, state.scrubs) = (keys, forgotten, scrubs)
         try file.write(
             batch { [point, state] in
                 $0.append(group1, [entry])
@@ -109,11 +109,12 @@ import Testing
         #expect(parts.count > 10 && Array(parts.joined()) == keys && keys.count == 500)
     }
 
-    @Test func `keys from before floor 4 stay where release 0.3 reads them, until they are forgotten`() throws {
-        try write([row(1, key: "again"), row(2)], isOrdered: false)
-        #expect(try folder.rows("PRAGMA user_version") == ["3"] && count("key_answers") == 0)
+    @Test func `keys from before schema 8 are found in their old table, until they are forgotten`() throws {
+        let insert = try file.connection.prepare(
+            StateRows.insertKeyAnswer.replacing("key_answers", with: "request_keys"))
+        let replica = try #require(file.replicas[group1]?.replica)
+        for old in [row(1, key: "again"), row(2)] { try StateRows.write(old, replica, with: insert) }
         try write([row(3), row(4, key: "again")])
-        #expect(try folder.rows("PRAGMA user_version") == ["8"])
         #expect(try restart().unlistedThrough == LogIndex(2))
         #expect(try find(row(2), among: []) == 2 && find(row(1, key: "again"), among: [4]) == 4)
         #expect(try read { try $0.checkpoint(of: group1)?.state.keys.map(\.reply.index.rawValue) } == [1, 2, 3, 4])

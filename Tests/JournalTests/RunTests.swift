@@ -21,7 +21,6 @@ import Testing
         try file.close()
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close() }
-        #expect(try reader.connection.userVersion() == 9)
         for start in 1...7 {
             let from = LogIndex(UInt64(start))
             let rest = Array(entries[start - 1..<(start <= 3 ? 3 : 7)])

@@ -23,7 +23,6 @@ extension ShardCheckpoint {
 
     /// Adds a key for each of these entries.
     mutating func addKeys(of entity: String, at indexes: some Sequence<UInt64>) {
-        ordersKeys = true
         keys += indexes.map { index in
             let reply = StoredReply(
                 index: LogIndex(index), term: Term(1), revision: 1, fingerprint: 1,
@@ -353,9 +352,10 @@ extension ShardCheckpoint {
                 })
         }
         func keys(_ entities: [String]) -> [KeyRow] {
-            entities.map { entity in
+            entities.enumerated().map { position, entity in
                 let reply = StoredReply(
-                    index: log.last.index, term: Term(1), revision: 2, fingerprint: 1,
+                    index: LogIndex(log.last.index.rawValue - UInt64(entities.count - 1 - position)), term: Term(1),
+                    revision: 2, fingerprint: 1,
                     outcome: CommandResult(json: Array("10".utf8)))
                 return KeyRow(
                     entity: Array(entity.utf8), key: Array("\(random.next())-\(entity)".utf8),

@@ -45,7 +45,7 @@ struct CheckpointHistory {
                         outcome: CommandResult(json: Array("1".utf8)))))
         }
         if inSlices { number += 1 }
-        (state.ordersKeys, state.slicingNumber) = (true, inSlices ? number : nil)
+        state.slicingNumber = inSlices ? number : nil
         edit(&state)
         (contents[point.index], newest) = (next, point.index)
         return batch { [point, state] in

@@ -100,15 +100,12 @@ import Testing
         #expect(found == receipts + [nil])
     }
 
-    @Test mutating func `from floor 4 on, a checkpoint has only the tombstones that changed`() throws {
-        func checkpoint(floor: UInt32) throws -> ShardCheckpoint {
-            _ = leader.replica.machine.beginCheckpoint(floor: floor)
-            let checkpoint = try #require(try leader.replica.finishCheckpoint())
-            var before = leader.replica.erasures
-            // These floors store no times.
-            for position in before.erased.indices { before.erased[position].time = nil }
-            try leader.replica.restart()
-            #expect(leader.replica.erasures == before)
+    @Test mutating func `a checkpoint has only the tombstones that changed, also after one that had them inline`()
+        throws
+    {
+        func checkpoint(inOldFormat: Bool = false) throws -> ShardCheckpoint {
+            let checkpoint = try leader.replica.checkpointAndRestart(inOldFormat: inOldFormat)
+            #expect(leader.replica.erasures.erased.count >= 50)
             return checkpoint
         }
         for number in 1...50 {
@@ -116,21 +113,23 @@ import Testing
             try leader.erase("\(number)")
             try leader.commit()
         }
-        let inMeta = try checkpoint(floor: 3)
+        let revisions = leader.replica.erasures.erased.map(\.revision)
+        let inMeta = try checkpoint(inOldFormat: true)
         #expect(inMeta.tombstones.isEmpty && String(decoding: inMeta.meta, as: UTF8.self).contains("graves"))
         _ = try leader.run(command("back", key: "k"))
-        let all = try checkpoint(floor: 4)
+        let all = try checkpoint()
+        #expect(leader.replica.erasures.erased.map(\.revision) == revisions)
         #expect(all.tombstones.count == 50 && all.meta.count < 300)
         #expect(try ShardCheckpoint(encoded: all.encoded()).tombstones == all.tombstones)
         try leader.erase("a")
         try leader.commit()
-        #expect(try checkpoint(floor: 3).tombstones.map(\.requests.keys.count) == [1])
+        #expect(try checkpoint().tombstones.map(\.requests.keys.count) == [1])
         #expect(try leader.send(command("back", key: "k")).code == .erased)
         // The shard forgets the key, and the journal removes it from that row.
         for second in Int64(1)...6 {
             _ = try leader.run(command("back", on: "b", key: "\(second)"), wall: WallTime(milliseconds: second * 2_000))
         }
-        #expect(try checkpoint(floor: 4).tombstones.isEmpty)
+        #expect(try checkpoint().tombstones.isEmpty)
         #expect(leader.replica.erasures.erased.allSatisfy { $0.keys.isEmpty })
     }
 
@@ -293,11 +292,12 @@ import Testing
         #expect(late.kept.isEmpty && late.removed.count == 1)
     }
 
-    @Test(arguments: [FormatVersion.second, FormatVersion.third])
-    mutating func `timers leave the checkpoint of a trimmed log, also without a stored state`(floor: UInt32) throws {
+    @Test(arguments: [false, true])
+    mutating func `timers leave the checkpoint of a trimmed log, also without a stored state`(isOld: Bool) throws {
         try run("later")
-        _ = leader.replica.machine.beginCheckpoint(floor: floor)
+        _ = leader.replica.machine.beginCheckpoint()
         var saved = try #require(try leader.replica.finishCheckpoint())
+        if isOld { saved.moveRowsIntoMeta() }
         saved.entities = []
         try erase()
         var eraser = eraser

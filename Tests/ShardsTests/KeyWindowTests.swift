@@ -102,15 +102,4 @@ import Testing
         #expect(leader.replica.erasures.erased.map(\.keys) == [[]])
         #expect(try leader.send(.increment(by: 1, .key("a"))).code == .erased)
     }
-
-    @Test(arguments: [FormatVersion.third, FormatVersion.fourth])
-    func `keys are stored in the order of the log, and may be more than a million, from floor 4 on`(floor: UInt32)
-        throws
-    {
-        var leader = try Leader()
-        _ = try leader.run(.increment(by: 1, .key("a")))
-        _ = leader.replica.machine.beginCheckpoint(floor: floor)
-        let bytes = try leader.replica.made().encoded()
-        #expect(try ShardCheckpoint(encoded: bytes).ordersKeys == (floor == 4) && (bytes[0] == 4) == (floor == 4))
-    }
 }

@@ -31,17 +31,14 @@ import Testing
         #expect(try leader.run(command(to: "b", key: "new"))?.revision == 3)
     }
 
-    @Test(arguments: [FormatVersion.eighth, FormatVersion.ninth])
-    func `a checkpoint has the times of erasures only if every node can read them`(floor: UInt32) throws {
+    @Test func `a checkpoint has the times of erasures`() throws {
         var leader = try Leader()
         _ = try leader.run(command(to: "a", key: "old"))
         try leader.erase("a")
         try leader.commit()
-        let logged = try #require(leader.replica.erasures.erased.first?.time)
-        _ = leader.replica.machine.beginCheckpoint(floor: floor)
+        let time = try #require(leader.replica.erasures.erased.first?.time)
+        _ = leader.replica.machine.beginCheckpoint()
         let bytes = try #require(try leader.replica.finishCheckpoint()).encoded()
-        let time = floor >= FormatVersion.erasureTimes ? logged : nil
-        #expect(bytes.first == (time == nil ? 4 : 5))
         #expect(try ShardCheckpoint(encoded: bytes).tombstones.map(\.time) == [time])
         #expect(leader.replica.erasures.erased.map(\.time) == [time])
     }

@@ -24,13 +24,11 @@ import Testing
         return leader.log.last
     }
 
-    private mutating func checkpoint(floor: UInt32) throws -> ShardCheckpoint {
-        _ = leader.replica.machine.beginCheckpoint(floor: floor)
-        let checkpoint = try leader.replica.finishCheckpoint()
+    private mutating func checkpoint(inOldFormat: Bool = false) throws -> ShardCheckpoint {
         let before = leader.replica.machine.allWork
-        try leader.replica.restart()
+        let checkpoint = try leader.replica.checkpointAndRestart(inOldFormat: inOldFormat)
         #expect(leader.replica.machine.allWork == before)
-        return try #require(checkpoint)
+        return checkpoint
     }
 
     /// Commits a command's entry as earlier releases stored it: without flows, nonces and `compareBytes`.
@@ -58,19 +56,18 @@ import Testing
         leader.replica.machine.workItems(filter, after: after, isParkedOnly: false, limit: limit).map(\.id)
     }
 
-    @Test mutating func `from floor 3 on, a checkpoint has only the work that changed`() throws {
+    @Test mutating func `a checkpoint has only the work that changed, also after one that had it inline`() throws {
         for entity in 1...300 { try run("later", on: "\(entity)") }
-        #expect(try checkpoint(floor: 2).work.isEmpty)
+        #expect(try checkpoint(inOldFormat: true).work.isEmpty)
         try run("stop", on: "1")
-        let first = try checkpoint(floor: 3)
+        let first = try checkpoint()
         #expect(first.work.count == 299 && first.meta.count < 200)
         #expect(try ShardCheckpoint(encoded: first.encoded()).work == first.work)
         try run("later", on: "2")
         try run("later", on: "short")
         try run("stop", on: "short")
         leader.replica.machine.perform([.park(Parked(work: 9, reason: "no"))], of: [], at: .zero)
-        // A node that has just started may not know the floor yet.
-        let second = try checkpoint(floor: 2)
+        let second = try checkpoint()
         #expect(second.work.map(\.id) == [9, 301] && second.workRemoved == [2])
         leader.replica.journal.work[5] = nil
         #expect(throws: MalformedBytes.self) { try leader.replica.restart() }
@@ -82,7 +79,7 @@ import Testing
         let second = WorkFilter.flow(of: "a", try run("pay"))
         #expect(ids(first) == [1] && ids(second) == [2])
         try run("bill", work: 1)
-        _ = try checkpoint(floor: 3)
+        _ = try checkpoint()
         #expect(ids(first) == [3])
         try run("later", work: 3)
         #expect(ids(first) == [] && ids(second) == [2])
@@ -113,7 +110,7 @@ import Testing
             let erasure = Erasure(entity: hash, pepper: pepper, revision: 2, entries: [], keys: [])
             leader.replica.machine.perform([.erase(erasure)], of: [], at: .zero)
             try run("stop", on: "d")
-            _ = try checkpoint(floor: 3)
+            _ = try checkpoint()
         }
         #expect(leader.replica.journal.work.keys.sorted() == [5, 6] && ids(.timers(of: "c")) == [5])
     }
@@ -138,7 +135,7 @@ import Testing
     {
         var old = leader
         for id in ids { try run("later", on: id) }
-        _ = try checkpoint(floor: 4)
+        _ = try checkpoint()
         try run("stop", on: ids[1])
         #expect(leader.replica.machine.allWork.map { Array($0.entity.utf8) } == [Array(ids[0].utf8)])
 

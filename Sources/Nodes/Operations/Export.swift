@@ -35,12 +35,10 @@ package enum Exporter {
         let directory = try reader.replayDirectory()
         let total = try reader.rowCountMax()
         let shards = try reader.shards().filter { $0.group != .directory }
-        let hasRetained = shards.contains { $0.firstIndex > LogIndex(1) && $0.firstIndex <= $0.checkpointIndex }
-        let hasTimes = try shards.contains { try $0.firstIndex > LogIndex(1) && reader.hasErasureTimes($0.group) }
         let lineage = directory.acts.filter(\.isOfLineage)
         try write(
             ExportLine.Header(
-                format: hasTimes ? 4 : directory.kinds.contains(where: \.isTagged) ? 3 : hasRetained ? 2 : 1,
+                format: ExportLine.newestFormat,
                 cluster: try reader.identity().cluster?.description ?? "",
                 exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
@@ -78,8 +76,7 @@ package enum Exporter {
 /// A line of an export. `docs/reference/journal-format.md` describes them.
 enum ExportLine {
     /// The version of the export; programs that know only lower ones refuse the file. Format 2 has entries before
-    /// a checkpoint, format 3 also has tagged kinds, and format 4 has the times of erasures in a checkpoint. An export
-    /// has the lowest format that can hold it.
+    /// a checkpoint, format 3 also has tagged kinds, and format 4 has the times of erasures in a checkpoint.
     static let newestFormat = 4
 
     /// The first line.

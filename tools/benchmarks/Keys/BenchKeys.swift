@@ -51,7 +51,7 @@ import HoldfastShards
                 var state = ShardCheckpoint(
                     index: index, term: term, checksum: 0, forgottenOpened: .min, keysForgottenThrough: .zero,
                     meta: Array(meta.utf8))
-                (state.keys, state.ordersKeys) = (exchange(&rows, with: []), true)
+                state.keys = exchange(&rows, with: [])
                 return state
             }
             var unbucketed = 0

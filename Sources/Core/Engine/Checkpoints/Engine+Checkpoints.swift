@@ -56,7 +56,7 @@ extension Engine {
 
     private func beginCheckpoint(of replica: ShardReplica) -> SnapshotPoint? {
         guard let point = replica.raft.snapshotPoint(at: replica.applied) else { return nil }
-        guard replica.shard.beginCheckpoint(floor: formatFloor) != nil else { return nil }
+        guard replica.shard.beginCheckpoint() != nil else { return nil }
         replica.rebuilds.advance(from: .unwritten, to: .writing)
         return point
     }

@@ -5,11 +5,8 @@ public import HoldfastPrimitives
 extension ShardCheckpoint {
     /// Encodes states that are not JSON yet; see `EntityRow.stored()`.
     public func encoded() -> [UInt8] {
-        let states = entities.map { ($0.entity, $0.stored()) }
-        var encoder = CheckpointEncoder(
-            self, hasVersions: states.contains { $0.1.version != nil }, tombstones: tombstones.count,
-            hasErasureTimes: hasErasureTimes)
-        for (entity, state) in states { encoder.add(state, of: entity) }
+        var encoder = CheckpointEncoder(self, tombstones: tombstones.count)
+        for row in entities { encoder.add(row.stored(), of: row.entity) }
         encoder.beginKeys()
         for key in keys { encoder.add(key) }
         encoder.beginWork()
@@ -20,9 +17,6 @@ extension ShardCheckpoint {
         for (offset, count) in encoder.counts { bytes.replaceSubrange(offset..<offset + count.count, with: count) }
         return bytes
     }
-
-    /// Whether it needs a reader that supports format floor 9.
-    package var hasErasureTimes: Bool { tombstones.contains { $0.time != nil } }
 
     /// Never traps; throws for malformed bytes.
     public init(encoded bytes: [UInt8]) throws(MalformedBytes) {
@@ -35,11 +29,9 @@ extension ShardCheckpoint {
     /// A checkpoint that may not fit in memory is copied in such parts. The last part has the rest of those rows, and
     /// also `meta`, the sessions, the work and the erased entities.
     package var emptyPart: ShardCheckpoint {
-        var part = ShardCheckpoint(
+        ShardCheckpoint(
             index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: [])
-        part.ordersKeys = ordersKeys
-        return part
     }
 
     /// About the encoded size of such a part. In memory it takes several times as much.
@@ -48,24 +40,22 @@ extension ShardCheckpoint {
 
 /// Encodes a checkpoint whose rows arrive one by one: first the states, then the keys, the work and the tombstones.
 package struct CheckpointEncoder {
+    /// Format 2 added a version to each state, format 3 the rows of work, format 4 those of erased entities, and format
+    /// 5 the times of erasures.
+    fileprivate static let format: UInt8 = 5
+
     private let rest: ShardCheckpoint
-    private let format: UInt8
     private let tombstones: Int
     private var writer = ByteWriter(reserving: 256)
     private var taken = 0
     private var states = (offset: 0, count: UInt32(0))
     private var keys = (offset: 0, count: UInt32(0))
 
-    /// Format 2 adds a version to each state, format 3 the rows of work, format 4 those of erased entities and
-    /// `ordersKeys`, and format 5 the times of erasures. Each is used only if the checkpoint has those, which only
-    /// happens when every member can read it.
     /// - Parameter rest: of its rows, only the sessions are written without a call of `add`.
-    package init(_ rest: ShardCheckpoint, hasVersions: Bool, tombstones: Int, hasErasureTimes: Bool) {
+    package init(_ rest: ShardCheckpoint, tombstones: Int) {
         self.rest = rest
         self.tombstones = tombstones
-        format =
-            hasErasureTimes ? 5 : tombstones > 0 || rest.ordersKeys ? 4 : !rest.work.isEmpty ? 3 : hasVersions ? 2 : 1
-        writer.write(format)
+        writer.write(Self.format)
         writer.write(rest.index.rawValue)
         writer.write(rest.term.rawValue)
         writer.write(rest.checksum)
@@ -79,7 +69,7 @@ package struct CheckpointEncoder {
     package mutating func add(_ state: StoredState, of entity: [UInt8]) {
         writer.writeShort(entity)
         state.write(to: &writer)
-        if format >= 2 { writer.write(state.version ?? 0) }
+        writer.write(state.version ?? 0)
         states.count += 1
     }
 
@@ -97,16 +87,15 @@ package struct CheckpointEncoder {
         keys.count += 1
     }
 
-    package mutating func beginWork() { if format >= 3 { writer.write(UInt32(rest.work.count)) } }
+    package mutating func beginWork() { writer.write(UInt32(rest.work.count)) }
 
     package mutating func add(_ item: WorkItem) { writer.writeLong(item.json) }
 
-    package mutating func beginTombstones() { if format >= 4 { writer.write(UInt32(tombstones)) } }
+    package mutating func beginTombstones() { writer.write(UInt32(tombstones)) }
 
     package mutating func add(_ row: TombstoneRow) {
         for number in [row.entity, row.revision, row.index.rawValue] { writer.write(number) }
         writer.writeLong(row.requestIDs)
-        guard format >= 5 else { return }
         writer.write(row.time != nil)
         if let time = row.time { writer.write(time) }
     }
@@ -213,7 +202,7 @@ package struct CheckpointDecoder {
         case .keys(left: 0): section = .work(left: format >= 3 ? try reader.read() : 0)
         case .keys(let left):
             let key = try KeyRow(from: &reader)
-            if state.ordersKeys, let lastKey, key.reply.index <= lastKey {
+            if let lastKey, key.reply.index <= lastKey {
                 throw MalformedBytes("the checkpoint's keys are not in the order of the log")
             }
             state.keys.append(key)
@@ -237,12 +226,13 @@ package struct CheckpointDecoder {
 
     private mutating func readHeader(from reader: inout ByteReader) throws(MalformedBytes) {
         format = try reader.read()
-        guard (1...5).contains(format) else { throw MalformedBytes("checkpoint format \(format) is not known") }
+        guard (1...CheckpointEncoder.format).contains(format) else {
+            throw MalformedBytes("checkpoint format \(format) is not known")
+        }
         state = ShardCheckpoint(
             index: LogIndex(try reader.read()), term: Term(try reader.read()), checksum: try reader.read(),
             forgottenOpened: try reader.read(), keysForgottenThrough: LogIndex(try reader.read()),
             meta: try reader.readLong(limit: .max))
-        state.ordersKeys = format >= 4
     }
 }
 

@@ -9,11 +9,10 @@ extension ShardMachine {
     ///
     /// Then load what `loadsForCheckpoint` returns until `makeCheckpoint` gives the checkpoint, write it, and call
     /// `checkpointWritten`. Commands and entries go on meanwhile.
-    /// - Parameter floor: the cluster's format floor.
     /// - Returns: the index of the checkpoint, which is `applied`; nil while another is under way or if nothing was
     ///   applied since the last.
     /// - Complexity: linear in the changes since the last; encodes nothing.
-    public mutating func beginCheckpoint(floor: UInt32 = FormatVersion.newest) -> LogIndex? {
+    public mutating func beginCheckpoint() -> LogIndex? {
         // A checkpoint at the same index as the last one stores states that were rebuilt.
         guard checkpoint == nil, applied > writtenCheckpoint || (dirtyEntries > 0 && applied > .zero) else {
             return nil
@@ -21,15 +20,13 @@ extension ShardMachine {
         var result = ShardCheckpoint(
             index: applied, term: appliedTerm, checksum: appliedChecksum,
             forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
-        // This node may learn of a new floor later than the shard's log shows it.
-        let floor = tombstones.hasRows || keys.chosenWindow != nil ? max(floor, FormatVersion.erasureRows) : floor
         // Tombstones only leave memory with a new index, as that is what invalidates the loads in flight.
         let erased = tombstones.beginCheckpoint(
-            allowsRows: floor >= FormatVersion.erasureRows && applied > writtenCheckpoint,
-            allowsTimes: floor >= FormatVersion.erasureTimes, forgottenThrough: keys.forgottenThrough)
+            allowsRows: applied > writtenCheckpoint,
+            forgottenThrough: keys.forgottenThrough)
         let stored =
             settings.broken.contains(.forgetWork)
-            ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.workRows)
+            ? StoredWork(next: work.next) : work.store(in: &result)
         result.rest = ShardMeta(
             buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
             version: version, forms: forms, tombstones: erased, quarantines: quarantines, keyWindow: keys.chosenWindow)
@@ -38,8 +35,7 @@ extension ShardMachine {
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
         result.scrubs = takeScrubs()
         result.keys = keys.takeChanges()
-        result.ordersKeys = floor >= FormatVersion.keyWindows && !result.keys.isEmpty
-        result.allowsSlices = floor >= FormatVersion.slicedCheckpoints
+        result.allowsSlices = true
         if settings.broken.contains(.forgetSessionsAtCheckpoint) { result.sessions = [] }
         if settings.broken.contains(.forgetKeysAtCheckpoint) { result.keys = [] }
         var missing = 0
@@ -241,7 +237,7 @@ extension ShardMeta {
         }
     }
 
-    /// - Complexity: below format floor 4, linear in erased entities and perhaps in work items: do not call it on the node's loop.
+    /// - Complexity: linear in any tombstones and work items that it has inline: do not call it on the node's loop.
     func json() -> [UInt8] {
         var stored = Stored(
             newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)

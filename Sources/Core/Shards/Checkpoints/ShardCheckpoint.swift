@@ -16,14 +16,11 @@ public struct ShardCheckpoint: Sendable {
     public var sessionsRemoved: [UInt64] = []
     /// The highest `opened` of a session ever forgotten.
     public var forgottenOpened: Int64
-    /// Replace these keys, in order; of a repeated key the last one counts.
+    /// Add these keys, which are in the order of the log and follow all that the journal has.
     public var keys: [KeyRow] = []
     /// Delete the keys recorded at or before this index, and the request ids in the tombstones up to it.
     public var keysForgottenThrough: LogIndex
-    /// Whether the journal stores `keys` in the order of the log, which needs format floor 4. They then follow all that it
-    /// has, in ascending order.
-    package var ordersKeys = false
-    /// Whether it takes long, and may be written in slices: that needs format floor 4.
+    /// Whether it takes long, and may be written in slices.
     package var allowsSlices = false
     /// If set, the journal writes it in slices after its batch, and reports this number when it is done.
     package var slicingNumber: UInt64?

@@ -10,7 +10,7 @@ struct TombstoneTable: Sendable {
     /// Whether this replica has received entries that were erased before. Until it reaches their erasures, its entities
     /// may have gaps.
     var hasBlanks: Bool
-    /// Whether checkpoints store rows. Once they do, or must, the format floor is at least 4.
+    /// Whether checkpoints store rows.
     private(set) var hasRows: Bool
     /// From the entries before the next erasure; see `Action.erasedKeys`.
     private var nextKeys: KeyHashes
@@ -24,8 +24,6 @@ struct TombstoneTable: Sendable {
     private var awaited: Set<UInt64> = []
     /// How many of its rows replace an earlier one.
     private var replaced = 0
-    /// Whether its rows may have times.
-    private var savesTimes = false
 
     /// One or more erasures of the same id.
     struct Change: Sendable {
@@ -105,12 +103,10 @@ struct TombstoneTable: Sendable {
     // MARK: Checkpoints
 
     /// Hands the changes over to a checkpoint, which then loads the rows that they replace.
-    /// - Parameters:
-    ///   - allowsRows: false while a node may run release 0.3, which reads the table from the meta value.
-    ///   - allowsTimes: false while a node may run release 0.10, which cannot read a row with a time.
+    /// - Parameter allowsRows: false if the checkpoint repeats the index of the last one. If that had its tombstones in
+    ///   the meta value, they then stay there.
     /// - Returns: the part for the meta value, which `complete` finishes.
-    mutating func beginCheckpoint(allowsRows: Bool, allowsTimes: Bool, forgottenThrough: LogIndex) -> StoredTombstones {
-        savesTimes = allowsTimes
+    mutating func beginCheckpoint(allowsRows: Bool, forgottenThrough: LogIndex) -> StoredTombstones {
         if allowsRows, !isEmpty { hasRows = true }
         var stored = StoredTombstones(pepper: pepper, nextKeys: nextKeys, hasBlanks: hasBlanks, isChecked: hasRows)
         guard hasRows else {
@@ -139,9 +135,7 @@ struct TombstoneTable: Sendable {
     func complete(_ checkpoint: inout ShardCheckpoint) {
         let forgotten = checkpoint.keysForgottenThrough
         checkpoint.tombstones = saving.sorted { $0.key < $1.key }.map {
-            var row = $0.value.row.forgettingKeys(through: forgotten)
-            if !savesTimes { row.time = nil }
-            return row
+            $0.value.row.forgettingKeys(through: forgotten)
         }
         checkpoint.rest?.tombstones.rowCount? += saving.count - replaced
     }

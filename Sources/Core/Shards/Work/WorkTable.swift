@@ -268,11 +268,7 @@ struct WorkTable: Sendable {
     }
 
     /// Adds the rows that changed since the last call to a checkpoint.
-    /// - Parameter allowsRows: false while a member may run release 0.2, which reads all items from the meta value.
-    mutating func store(in checkpoint: inout ShardCheckpoint, allowsRows: Bool) -> StoredWork {
-        guard allowsRows || storedBelow > 0 else {
-            return StoredWork(next: next, clusterHash: clusterHash, items: items(), droppedFlows: droppedFlows)
-        }
+    mutating func store(in checkpoint: inout ShardCheckpoint) -> StoredWork {
         for id in outdated.sorted() {
             if let item = self[id] { checkpoint.work.append(item) } else { checkpoint.workRemoved.append(id) }
         }

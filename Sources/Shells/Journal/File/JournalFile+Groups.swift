@@ -316,7 +316,7 @@ extension JournalFile {
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
         try requireVersion(
             !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0)
-        if state.hasErasureTimes { try requireVersion(Migrations.erasureTimes) }
+        if state.tombstones.contains(where: { $0.time != nil }) { try requireVersion(Migrations.erasureTimes) }
         for row in state.tombstones { try TombstoneRows.write(row, replica, with: statements.replaceErasure) }
         for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }

@@ -4,16 +4,12 @@ import HoldfastShards
 
 /// Writes and deletes idempotency keys.
 ///
-/// From format floor 4 on they go to `key_answers`, in the order of the log, and `key_hashes` lists them. Earlier ones stay
-/// in `request_keys` until they are forgotten.
+/// They go to `key_answers`, in the order of the log, and `key_hashes` lists them. Those from before schema 8 stay in
+/// `request_keys` until they are forgotten.
 extension JournalFile {
     func writeKeys(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
         let forgotten = state.keysForgottenThrough
-        if state.ordersKeys {
-            try list(try insert(state.keys[...], after: forgotten, replica), replica)
-        } else {
-            for row in state.keys { try StateRows.write(row, replica, with: statements.replaceKey) }
-        }
+        try list(try insert(state.keys[...], after: forgotten, replica), replica)
         try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
         // After a change of the window there may be millions; `deleteForgottenKeys` deletes the rest.
         let limit = state.keys.count + options.keysPerBlock

@@ -414,7 +414,6 @@ struct WriterStatements {
     let replaceEntity: Statement
     let replaceSession: Statement
     let deleteSession: Statement
-    let replaceKey: Statement
     let deleteKeys: Statement
     let replaceWork: Statement
     let deleteWork: Statement
@@ -441,7 +440,6 @@ struct WriterStatements {
         replaceEntity = try connection.prepare(StateRows.replaceEntity)
         replaceSession = try connection.prepare(StateRows.replaceSession)
         deleteSession = try connection.prepare("DELETE FROM sessions WHERE replica = ?1 AND client = ?2")
-        replaceKey = try connection.prepare(StateRows.replaceKey)
         deleteKeys = try connection.prepare("DELETE FROM request_keys WHERE replica = ?1 AND log_index <= ?2")
         replaceWork = try connection.prepare(StateRows.replaceWork)
         deleteWork = try connection.prepare("DELETE FROM work WHERE replica = ?1 AND id = ?2")

@@ -92,9 +92,7 @@ extension JournalReader {
                 return nil
             }
             let tombstones = ShardCheckpoint.rowCounts(in: resident.state.meta).tombstones ?? 0
-            var encoder = CheckpointEncoder(
-                resident.state, hasVersions: true, tombstones: tombstones,
-                hasErasureTimes: tombstones > 0 ? try TombstoneRows.hasTimes(replica, connection) : false)
+            var encoder = CheckpointEncoder(resident.state, tombstones: tombstones)
             var content = CheckpointFile.Content()
             func writeIfFull() {
                 guard encoder.bytesReady >= options.checkpointPartBytes else { return }

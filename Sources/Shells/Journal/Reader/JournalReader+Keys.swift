@@ -53,11 +53,6 @@ extension JournalReader {
         return keys
     }
 
-    func hasKeyAnswers(_ replica: Int64) throws(JournalError) -> Bool {
-        guard statements.keyAnswer != nil else { return false }
-        return try connection.integer("SELECT 1 FROM key_hashes WHERE replica = \(replica)") != nil
-    }
-
     /// All keys of a replica's checkpoint, in the order of the log.
     func forEachKey(of replica: Int64, _ body: (KeyRow) -> Void) throws(JournalError) {
         func select(from table: String) -> String {

@@ -53,14 +53,6 @@ extension JournalReader {
         return page
     }
 
-    /// Whether the shard's newest checkpoint has the time of any erasure.
-    package func hasErasureTimes(_ id: GroupID) throws(JournalError) -> Bool {
-        try reading { () throws(JournalError) -> Bool in
-            guard statements.tombstone != nil, let replica = try group(id)?.replica else { return false }
-            return try TombstoneRows.hasTimes(replica, connection)
-        }
-    }
-
     /// Replaces states that must be rebuilt by their next events. If those are trimmed, the state stays.
     private func loadEvents(into results: inout [LoadResult], _ requests: [LoadRequest], _ id: GroupID)
         throws(JournalError)
@@ -186,7 +178,6 @@ extension JournalReader {
         let session = try connection.prepare(
             "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
         while try session.step() { state.sessions.append(try StateRows.session(session)) }
-        state.ordersKeys = try hasKeyAnswers(replica)
         let counts = ShardCheckpoint.rowCounts(in: found.meta)
         state.work = try StateRows.work(of: replica, count: counts.work ?? 0, connection)
         if includesTombstones {

@@ -249,7 +249,6 @@ enum StateRows {
 
     // MARK: Request keys
 
-    static let replaceKey = "INSERT OR REPLACE INTO request_keys \(keyValues)"
     static let insertKeyAnswer = "INSERT INTO key_answers \(keyValues)"
     private static let keyValues = "(replica, \(keyColumns)) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)"
     static let keyColumns = """

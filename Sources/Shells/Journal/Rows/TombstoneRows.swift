@@ -24,12 +24,6 @@ enum TombstoneRows {
         try select(where: "replica = ?1 AND entity = ?2", connection)
     }
 
-    /// Whether any of the replica's rows has a time. The file must have the table.
-    static func hasTimes(_ replica: Int64, _ connection: Connection) throws(JournalError) -> Bool {
-        let condition = "replica = \(replica) AND \(try timeColumn(connection)) IS NOT NULL"
-        return try connection.integer("SELECT 1 FROM erasures WHERE \(condition) LIMIT 1") != nil
-    }
-
     static func write(_ row: TombstoneRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
         let columns = columns(replica, row, row.requestIDs)
         try statement.run(columns + [.optionalInteger(row.time), .unsigned(checksum(of: columns, time: row.time))])

@@ -246,7 +246,7 @@ extension Simulation {
         for shard in watch.directory.shards where violation == nil {
             checkIDs(shard.group)
             if !scenario.keyWindows.isEmpty { checkKeyWindows(shard.group) }
-            for floor in FormatVersion.oldest...FormatVersion.fourth { checkReplay(shard.group, floor: floor) }
+            checkReplay(shard.group)
         }
         if violation == nil { checkErasures() }
         for host in hosts where violation == nil && host.isRunning && !watch.isRemoved(host.node) { checkDisk(host) }
@@ -300,9 +300,7 @@ extension Simulation {
     }
 
     /// Every checkpoint must equal a replay of the log: states, sessions, keys.
-    ///
-    /// Checks those that store work and erasures as this format floor does, as replicas learn of a new floor at different entries.
-    private func checkReplay(_ group: GroupID, floor: UInt32) {
+    private func checkReplay(_ group: GroupID) {
         let log = watch.log(group)
         let written = hosts.compactMap { host -> (host: SimulatedHost, disk: SimulatedDisk.Group)? in
             guard !host.isDamaged, !host.isLost, let disk = host.disk.groups[group] else { return nil }
@@ -314,15 +312,10 @@ extension Simulation {
             var machine = try ShardMachine(runtime: runtime, settings: scenario.settings.shard, restored: .newborn)
             var tables = SimulatedDisk.Tables()
             for (host, disk) in written {
-                let rows = ShardCheckpoint.rowCounts(in: disk.tables.meta)
-                let layout =
-                    rows.tombstones != nil
-                    ? FormatVersion.fourth : rows.work != nil ? FormatVersion.third : FormatVersion.second
-                guard layout == floor else { continue }
                 while machine.applied < disk.base.index {
                     _ = try machine.apply(log[Int(machine.applied.rawValue)])
                 }
-                checkpoint(&machine, into: &tables, floor: floor == FormatVersion.fourth ? FormatVersion.newest : floor)
+                checkpoint(&machine, into: &tables)
                 var stored = disk.tables
                 if let entity = undetectableWrongState(of: host, group) {
                     stored.states[entity] = tables.states[entity]
@@ -338,8 +331,8 @@ extension Simulation {
         }
     }
 
-    private func checkpoint(_ machine: inout ShardMachine, into tables: inout SimulatedDisk.Tables, floor: UInt32) {
-        guard let index = machine.beginCheckpoint(floor: floor) else { return }
+    private func checkpoint(_ machine: inout ShardMachine, into tables: inout SimulatedDisk.Tables) {
+        guard let index = machine.beginCheckpoint() else { return }
         while true {
             let loads = machine.loadsForCheckpoint(limit: 1_024)
             guard !loads.isEmpty else { break }
