@@ -6,42 +6,21 @@ public enum Migrations {
         public let version: Int
         public let name: String
         public let sql: String
-        /// Whether it only adds what the previous release ignores. Then `user_version` is raised on first use instead, so
-        /// that the previous release can open the file until then.
-        public var isAddition = false
     }
 
     public static let all: [Step] = [
         Step(version: 1, name: "journal", sql: text(PackageResources.V0001_journal_sql)),
         Step(version: 2, name: "promises", sql: text(PackageResources.V0002_promises_sql)),
         Step(version: 3, name: "starts", sql: text(PackageResources.V0003_starts_sql)),
-        Step(version: 4, name: "details", sql: text(PackageResources.V0004_details_sql), isAddition: true),
-        Step(version: 5, name: "versions", sql: text(PackageResources.V0005_versions_sql), isAddition: true),
-        Step(version: 6, name: "schedules", sql: text(PackageResources.V0006_schedules_sql), isAddition: true),
-        Step(version: 7, name: "work", sql: text(PackageResources.V0007_work_sql), isAddition: true),
-        Step(version: 8, name: "erasures", sql: text(PackageResources.V0008_erasures_sql), isAddition: true),
-        Step(version: 9, name: "runs", sql: text(PackageResources.V0009_runs_sql), isAddition: true),
+        Step(version: 4, name: "details", sql: text(PackageResources.V0004_details_sql)),
+        Step(version: 5, name: "versions", sql: text(PackageResources.V0005_versions_sql)),
+        Step(version: 6, name: "schedules", sql: text(PackageResources.V0006_schedules_sql)),
+        Step(version: 7, name: "work", sql: text(PackageResources.V0007_work_sql)),
+        Step(version: 8, name: "erasures", sql: text(PackageResources.V0008_erasures_sql)),
+        Step(version: 9, name: "runs", sql: text(PackageResources.V0009_runs_sql)),
         Step(
-            version: 10, name: "erasure_times", sql: "ALTER TABLE erasures ADD COLUMN erased_at INTEGER;",
-            isAddition: true),
+            version: 10, name: "erasure_times", sql: "ALTER TABLE erasures ADD COLUMN erased_at INTEGER;"),
     ]
-
-    /// The `user_version` of a file from its first entry of format 2 on.
-    package static let details = 6
-    /// The same from its first row in `work` on.
-    package static let workRows = 7
-    /// The same from its first row in `erasures` on.
-    package static let erasureRows = 8
-    /// The same from its first row in `key_answers` on.
-    package static let keyAnswers = 8
-    /// The same from its first checkpoint in slices on.
-    package static let stagedStates = 8
-    /// The same from its first row in `index_runs` on.
-    package static let entityIndex = 8
-    /// The same once its cluster may have tagged kinds and atomic requests.
-    package static let runs = 9
-    /// The same from its first row in `erasures` with a time on.
-    package static let erasureTimes = 10
 
     /// The statements that create the current views.
     public static let views: String = text(PackageResources.views_sql)

@@ -118,7 +118,7 @@ private final class BalanceRun {
 
     private func open() throws {
         (file, _) = try JournalFile.opened(folder, options)
-        file.mayUseNewestSchema = true
+        file.buildsIndex = true
         try JournalSchema.updateViews(file.connection, to: views)
     }
 

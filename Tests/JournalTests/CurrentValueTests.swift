@@ -97,7 +97,7 @@ import Testing
             var options = JournalOptions()
             (options.rowsPerFlush, options.rowsPerIndexRun) = (64, 64)
             let file = try JournalFile.withGroup(folder, options)
-            file.mayUseNewestSchema = hasIndex
+            file.buildsIndex = hasIndex
             var (log, idle) = (LogMaker(), LogMaker())
             try file.write(
                 batch {

@@ -24,7 +24,7 @@ import Testing
         var states: Set<String> = []
         for step in 0..<240 {
             // At first it is an old journal.
-            file.mayUseNewestSchema = step >= 40
+            file.buildsIndex = step >= 40
             switch Int.random(in: 0..<20, using: &generator) {
             case 0:
                 file.kill()
@@ -99,14 +99,13 @@ import Testing
         #expect(longest == Distances.countMax)
     }
 
-    @Test func `a file that release 0.3 may open has no index, and gets it later under full load`() throws {
+    @Test func `a file without an index gets it under full load`() throws {
         let log = try IndexedLog(isAllowed: false)
         for _ in 0..<20 { try log.append(names(20)) }
         while try log.file.reclaim() {}
         #expect(try log.folder.rows("SELECT count(*) FROM index_runs") == ["0"])
-        #expect(try log.folder.rows("PRAGMA user_version") == ["3"])
         #expect(try log.folder.rows("SELECT count(*) FROM entity_events WHERE entity = 'e7'") == ["20"])
-        log.file.mayUseNewestSchema = true
+        log.file.buildsIndex = true
         var behind: [Int] = []
         for _ in 0..<300 {
             try log.append(names(4))
@@ -114,7 +113,6 @@ import Testing
             behind.append(try #require(Int(log.folder.rows(rows)[0])))
         }
         #expect(behind[0] > 350 && behind[299] < 60, "\(behind)")
-        #expect(try log.folder.rows("PRAGMA user_version") == ["8"])
         #expect(try problems(log.folder) == [])
     }
 
@@ -126,7 +124,7 @@ import Testing
         var options = JournalOptions.smallRuns
         options.reserveBytes = free
         let (file, _) = try JournalFile.opened(log.folder, options)
-        file.mayUseNewestSchema = true
+        file.buildsIndex = true
         while try file.maintain(after: nil) || file.reclaim() {}
         #expect(file.dueJobs == [.index])
         try file.close()
@@ -301,10 +299,10 @@ import Testing
         options.scrubRowsMax = 3
         let log = try IndexedLog(options, isAllowed: false)
         for round in 0..<20 { try log.append(["alice", "a\(round)", "bob", "z\(round)"]) }
-        log.file.mayUseNewestSchema = true
+        log.file.buildsIndex = true
         for _ in 0..<steps { _ = try log.file.step(.index) }
         if isKilled { try log.restart() }
-        log.file.mayUseNewestSchema = !isKilled
+        log.file.buildsIndex = !isKilled
         let (name, pepper) = (Array("alice".utf8), UniqueID(high: 5, low: 6))
         try log.writeCheckpoint { state in
             var scrub = Scrub(
@@ -318,7 +316,7 @@ import Testing
         #expect(try problems(log.folder) == [])
         try log.settle()
         #expect(!log.contains("alice"))
-        log.file.mayUseNewestSchema = true
+        log.file.buildsIndex = true
         try log.settle()
         #expect(!log.contains("alice"))
         #expect(try log.folder.rows("SELECT count(*) FROM entity_positions WHERE entity = 'bob'") == ["3"])
@@ -411,7 +409,7 @@ private final class IndexedLog {
 
     init(_ options: JournalOptions = .smallRuns, isAllowed: Bool = true) throws {
         file = try JournalFile.withGroup(folder, options)
-        file.mayUseNewestSchema = isAllowed
+        file.buildsIndex = isAllowed
         try file.write(
             batch {
                 $0.createGroup(descriptor(2, kind: "cart"))

@@ -25,7 +25,7 @@ import Testing
         options.rowsPerFlush = 6
         options.rowsPerIndexRun = 8
         let (file, _) = try JournalFile.opened(folder, options)
-        file.mayUseNewestSchema = true
+        file.buildsIndex = true
         try file.write(
             batch {
                 $0.adoptCluster(UniqueID(high: 1, low: 2), node: NodeID(3), name: "east")
@@ -151,7 +151,7 @@ import Testing
         // Version 1 did not store how far a retired replica's log had reached.
         let promised = version == 1 ? nil : LogPosition(term: Term(9), index: LogIndex(2))
         #expect(recovery.tombstones == [Tombstone(group: GroupID(2), term: Term(9), vote: nil, promised: promised)])
-        #expect(try folder.rows("PRAGMA user_version") == [version < 7 ? "3" : "\(version)"])
+        #expect(try folder.rows("PRAGMA user_version") == ["\(JournalFile.newestSchema)"])
         #expect(found.shard.work.map(\.id) == (version < 7 ? [] : [1, 2]))
         #expect(try folder.rows("SELECT count(*) FROM erasures") == [version < 8 ? "0" : "1"])
         #expect(try folder.rows("SELECT count(erased_at) FROM erasures") == [version < 10 ? "0" : "1"])

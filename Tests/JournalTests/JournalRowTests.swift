@@ -85,20 +85,6 @@ import Testing
         #expect(!erased.follows(6))
     }
 
-    @Test func `an older program can take the file back until the first entry of format 2`() throws {
-        let folder = Folder()
-        let file = try JournalFile.withGroup(folder)
-        var log = LogMaker()
-        var record = EntryRecord.increment("alice", 1, request: nil)
-        try file.write(batch { $0.append(group1, [log.record(record)]) })
-        #expect(try file.connection.integer("PRAGMA user_version") == 3)
-        record.firstRevision += 1
-        record.details = Self.details
-        try file.write(batch { $0.append(group1, [log.record(record)]) })
-        #expect(try file.connection.integer("PRAGMA user_version") == 6)
-        try file.close()
-    }
-
     /// Few values for each field, so that a row often has the same as an earlier one, and often not.
     private static func record(_ random: inout RandomGenerator) -> EntryRecord {
         var record = EntryRecord.increment(

@@ -109,7 +109,7 @@ import Testing
         #expect(try file.connection.integer("PRAGMA wal_autocheckpoint") == 0)
         #expect(try file.connection.integer("PRAGMA secure_delete") == 1)
         #expect(try file.connection.integer("PRAGMA application_id") == JournalFile.applicationID)
-        #expect(try file.connection.integer("PRAGMA user_version") == 3)
+        #expect(try file.connection.integer("PRAGMA user_version") == Int64(JournalFile.newestSchema))
         #expect(
             try folder.rows("SELECT version, name FROM migrations") == [
                 "1|journal", "2|promises", "3|starts", "4|details", "5|versions", "6|schedules", "7|work",

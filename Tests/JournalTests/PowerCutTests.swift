@@ -237,7 +237,7 @@ private struct Lives {
         try settle(journal.recover())
         startCounter = journal.identity.starts.count
         isOpen = true
-        journal.mayUseNewestSchema = true
+        journal.buildsIndex = true
         if lives % 5 == 0 { try checkIndex(journal) }
         for _ in 0..<Int.random(in: 1...12, using: &generator) { try work(journal) }
         if ending == .close { try journal.close() }

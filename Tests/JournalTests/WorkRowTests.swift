@@ -39,7 +39,6 @@ extension ShardCheckpoint {
     }
 
     @Test func `rows reach the views, a peer and the next start`() throws {
-        #expect(try folder.rows("PRAGMA user_version") == ["7"])
         #expect(try folder.rows("SELECT shard, id, entity FROM timers") == ["counter/0|2|e2", "counter/0|3|e3"])
         #expect(try folder.rows("SELECT id FROM messages UNION SELECT id FROM effects") == [])
         let reader = try JournalReader(directory: folder.path)

@@ -103,7 +103,6 @@ enum NewCluster {
         batch.hardState(.directory, term: term, vote: nil)
         batch.append(.directory, entries)
         batch.commit(.directory, entries.last!.index)
-        file.mayHaveTags = true
         try file.write(batch)
         return state
     }

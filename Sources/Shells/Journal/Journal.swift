@@ -33,7 +33,6 @@ public final class Journal: Sendable {
     /// The same for its loads.
     private let loadReads: [LoadThread]
     private let traceQueue = TraceQueue()
-    private let formatFloor = Atomic<UInt32>(0)
 
     /// Opens, locks and recovers the journal in `directory`; creates it if `options` allow it. Blocks, so never call it
     /// on an event loop.
@@ -86,12 +85,6 @@ public final class Journal: Sendable {
         historyReads = ReadThread("journal-history", readers.history, hop)
         listReads = readers.lists.map { ReadThread("journal-list", $0, hop) }
         loadReads = (0..<LoadThread.count).map { [reads] _ in LoadThread(openReader, fallback: reads, hop) }
-    }
-
-    /// Reports which earlier releases will not open the file again, so that it can use newer schemas. Cheap if repeated.
-    package func follow(formatFloor floor: UInt32) {
-        guard formatFloor.max(floor, ordering: .relaxed).oldValue < floor else { return }
-        writing.submit { [writer] in writer.follow(formatFloor: floor) }
     }
 
     /// Writes a batch in a transaction and flushes it. On success it is durable on this node.

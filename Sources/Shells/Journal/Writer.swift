@@ -44,6 +44,7 @@ final class Writer: @unchecked Sendable {
         self.file = file
         self.logger = logger
         self.hop = hop
+        file.buildsIndex = true
         refreshHealth()
     }
 
@@ -145,11 +146,6 @@ final class Writer: @unchecked Sendable {
                 sleepMilliseconds(Self.retryMilliseconds)
             }
         }
-    }
-
-    func follow(formatFloor floor: UInt32) {
-        file.mayUseNewestSchema = floor >= FormatVersion.schema8
-        file.mayHaveTags = floor >= FormatVersion.atomicRequests
     }
 
     /// Makes `drain` give up on batches that cannot be written. Safe on any thread.

@@ -48,7 +48,7 @@ struct AgedJournal {
         var options = JournalOptions()
         (options.createsFile, options.indexRowsPerStep) = (false, Self.rowsPerTransaction / 2)
         file = try JournalFile.open(directory: folder, options: options)
-        file.mayUseNewestSchema = true
+        file.buildsIndex = true
         (self.events, self.entities) = (events, entities)
         began = Int64(Date().timeIntervalSince1970 * 1_000) - Int64(events) * Self.millisecondsPerEvent
         let groups = try file.recover().groups.filter { $0.descriptor.kind == Counter.kind }

@@ -125,7 +125,6 @@ final class NodeLoop {
         engine.diskReported(isFull: health.isFull)
         engine.wipeReported(health.wipe)
         engine.slicesReported(through: health.slicedThrough)
-        journal.follow(formatFloor: engine.formatFloor)
         engine.tick()
         flush()
         logLeaderships()

@@ -1,6 +1,5 @@
 package import HoldfastEngine
 import HoldfastEntities
-import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastShards
 
@@ -17,9 +16,6 @@ extension JournalFile {
         state.count = wipeCount
         return state
     }
-
-    /// Release 0.3 would not finish a scrub, so a file that it can open has none.
-    private var keepsScrubs: Bool { version >= Migrations.erasureRows }
 
     // MARK: With a checkpoint
 
@@ -43,13 +39,13 @@ extension JournalFile {
             let last = min(scrub.entries.max() ?? .zero, group.last.index)
             let before = max(min(scrub.first, scrub.index), last.next)
             var row = UnfinishedScrub(of: name, in: replica, pepper: scrub.pepper, before: before)
-            if keepsScrubs { row.keysBefore = scrub.index.next }
+            row.keysBefore = scrub.index.next
             row.include(rows[row.entity])
             rows[row.entity] = row
         }
         var pass = ScrubPass(rows.values.sorted { $0.entity < $1.entity }, in: replica)
         pass.skipUnlistedEntries(of: found)
-        var budget = keepsScrubs ? sliceCost / 2 : .max
+        var budget = sliceCost / 2
         try advance(&pass, in: group, &budget)
         try keepRest(of: pass, in: group)
         try noteErasedData()

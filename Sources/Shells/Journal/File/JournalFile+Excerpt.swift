@@ -1,4 +1,3 @@
-import HoldfastMigrations
 package import HoldfastPrimitives
 
 extension JournalFile {
@@ -11,7 +10,6 @@ extension JournalFile {
         try requireHealthy()
         try requireSpace()
         try transaction { () throws(JournalError) in
-            try requireVersion(Migrations.runs)
             for (id, entries) in logs {
                 let group = active(id)
                 guard let replica = group.replica, let first = entries.first, let last = entries.last else { continue }

@@ -1,5 +1,4 @@
 import HoldfastEngine
-import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -103,8 +102,6 @@ extension JournalFile {
                     "entry \(entry.index) of term \(entry.term) does not follow entry \(last.index) of term \(last.term) in "
                         + group.name)
             }
-            if version < Migrations.details, entry.hasDetails { try requireVersion(Migrations.details) }
-            if version < Migrations.runs, mayHaveTags || entry.continuesRun { try requireVersion(Migrations.runs) }
             if insert.boundRows == 0 { insert = several.first { $0.rows <= entriesLeft } ?? single }
             hashes.append(try insert.add(entry, of: replica, at: nextPosition))
             bytesSinceFlush += entry.payload.count
@@ -314,18 +311,8 @@ extension JournalFile {
             try statements.deleteSession.run([.integer(replica), .unsigned(client)])
         }
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
-        try requireVersion(
-            !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0)
-        if state.tombstones.contains(where: { $0.time != nil }) { try requireVersion(Migrations.erasureTimes) }
         for row in state.tombstones { try TombstoneRows.write(row, replica, with: statements.replaceErasure) }
         for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
-    }
-
-    /// Keeps older programs out of the file, as it gets rows that they would ignore.
-    func requireVersion(_ needed: Int) throws(JournalError) {
-        guard version < needed else { return }
-        try connection.execute("PRAGMA user_version = \(needed)")
-        version = needed
     }
 }

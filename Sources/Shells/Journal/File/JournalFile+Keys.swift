@@ -1,4 +1,3 @@
-import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastShards
 
@@ -35,7 +34,6 @@ extension JournalFile {
     /// Adds keys to `key_hashes`.
     func list(_ keys: [KeyBlock.Key], _ replica: Int64) throws(JournalError) {
         guard !keys.isEmpty else { return }
-        try requireVersion(Migrations.keyAnswers)
         var block = KeyBlock(last: .zero, keys: [])
         let newest = try connection.prepare(
             KeyBlock.select + " WHERE replica = \(replica) ORDER BY last_index DESC LIMIT 1")
@@ -63,7 +61,6 @@ extension JournalFile {
     /// Deletes the oldest blocks that have only forgotten keys, and their rows.
     /// - Returns: the number of keys. None is left if that is below the limit.
     func deleteKeys(of replica: Int64, through forgotten: LogIndex, about limit: Int) throws(JournalError) -> Int {
-        guard version >= Migrations.keyAnswers else { return 0 }
         let block = try connection.prepare(
             """
             SELECT last_index, length(entities) / 4 FROM key_hashes WHERE replica = \(replica) AND last_index <= ?1

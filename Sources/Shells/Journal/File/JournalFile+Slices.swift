@@ -1,4 +1,3 @@
-import HoldfastMigrations
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -16,7 +15,6 @@ extension JournalFile {
     var slicedThrough: UInt64 { sliced.first.map { $0.number - 1 } ?? lastSlicingNumber }
 
     func begin(_ checkpoint: SlicedCheckpoint) throws(JournalError) {
-        try requireVersion(Migrations.stagedStates)
         try StagedCheckpointRow(replica: checkpoint.replica, isComplete: false).write(connection)
         sliced.append(checkpoint)
     }

@@ -92,12 +92,8 @@ public final class JournalFile {
     var staged: [GroupID: StoredGroup] = [:]
     /// Replicas whose trimmed rows wait for the next flush of positions.
     var unlisted: Set<Int64> = []
-    /// The file's `user_version`.
-    var version: Int
-    /// Whether the cluster's format floor rules out that an earlier release opens the file again.
-    package var mayUseNewestSchema = false
-    /// Makes the next entry raise the schema version, as earlier releases would look for tagged ids in the wrong shards.
-    package var mayHaveTags = false
+    /// Whether it builds the index by entity. A running node does; a backup or restore leaves that to the first start.
+    package var buildsIndex = false
 
     var failure: JournalError?
     private var watch: FolderWatch
@@ -113,7 +109,6 @@ public final class JournalFile {
         self.connection = connection
         self.lock = lock
         scheduler = Scheduler(options)
-        version = try connection.userVersion()
         statements = try WriterStatements(connection)
         index = PositionIndex()
         log = try LogLookup(connection, index)

@@ -11,16 +11,17 @@ enum JournalSchema {
             try connection.execute(step.sql)
             try connection.execute(
                 "INSERT INTO migrations VALUES (\(step.version), '\(step.name)', \(wallMilliseconds()))")
-            if !step.isAddition { try connection.execute("PRAGMA user_version = \(step.version)") }
+            try connection.execute("PRAGMA user_version = \(step.version)")
             KillPoint.pass(.migration)
             try connection.execute("COMMIT")
         }
+        if try connection.userVersion() < version { try connection.execute("PRAGMA user_version = \(version)") }
     }
 
     /// The file's schema version; 0 for an empty file.
     static func appliedVersion(_ connection: Connection) throws(JournalError) -> Int {
         let version = try connection.userVersion()
-        // Migrations that older versions can ignore do not raise `user_version`.
+        // Up to schema 10, a migration could leave `user_version` alone until its tables were first used.
         return version > 0 ? max(version, Int(try connection.integer("SELECT max(version) FROM migrations") ?? 0)) : 0
     }
 

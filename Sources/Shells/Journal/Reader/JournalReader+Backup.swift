@@ -59,15 +59,6 @@ extension JournalReader {
     /// A backup cleans its copy in a folder that has the draft's name with this suffix.
     package static let workFolderSuffix = "-work"
 
-    /// The schema version that a program must know to use this file, whose cluster has this format floor. Migrations
-    /// that only add something count once the cluster may use it.
-    package func schemaNeeded(atFormat floor: UInt32) -> Int {
-        if floor >= FormatVersion.erasureTimes { return Migrations.erasureTimes }
-        if floor >= FormatVersion.atomicRequests { return Migrations.runs }
-        if floor >= FormatVersion.schema8 { return Migrations.entityIndex }
-        return max(statements.version, floor >= FormatVersion.workRows ? Migrations.workRows : 0)
-    }
-
     /// Switches a journal that no process has open out of WAL mode, so that it stays a single file and can be read from
     /// a read-only disk. Flushes it.
     public static func makeSingleFile(_ path: String) throws(JournalError) {
