@@ -145,7 +145,7 @@ extension ClusterAccess {
 
     /// Whether a kind can be created with tags. An older coordinator would ignore them, and create it without for good.
     package func allowsTags(timeout: Duration) async throws(Failure) -> Bool {
-        try await status(timeout: timeout).format ?? 0 >= FormatVersion.atomicRequests
+        try await status(timeout: timeout).format ?? 0 >= FormatVersion.oldest
     }
 
     /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
@@ -284,7 +284,7 @@ extension Response {
 
 extension ClusterStatus {
     func requireFinalized(for feature: String) throws(Failure) {
-        guard (format ?? 0) >= FormatVersion.fourth else { throw .needsFinalize(feature) }
+        guard (format ?? 0) >= FormatVersion.oldest else { throw .needsFinalize(feature) }
     }
 }
 

@@ -148,7 +148,7 @@ package struct TrimmingPause {
     package static func of<Value>(
         _ cluster: any ClusterAccess, _ status: ClusterStatus, during body: () async throws -> Value
     ) async throws -> Value {
-        let members = status.members.filter { $0.isReachable && ($0.format ?? 0) >= FormatVersion.trimPauses }
+        let members = status.members.filter { $0.isReachable && ($0.format ?? 0) >= FormatVersion.oldest }
         let pause = TrimmingPause(cluster: cluster, nodes: members.map(\.node))
         await pause.send(ReplicaInquiry.TrimPause.millisecondsMax)
         let renewals = Task {
