@@ -4,7 +4,6 @@
 //
 //   HOLDFAST_TESTS=A,B   leaves out all other test suites, as SwiftPM cannot build a single one (tools/lib/build-tests)
 //   HOLDFAST_FUZZ        builds Tests/Fuzz as a program instead of a test suite (tools/fuzz)
-//   HOLDFAST_RELEASES    adds the programs of earlier releases (tools/lib/build-tests)
 
 import CompilerPluginSupport
 import Foundation
@@ -407,28 +406,6 @@ for target in package.targets where target.type != .system {
             .enableUpcomingFeature("MemberImportVisibility"),
             .enableUpcomingFeature("InternalImportsByDefault"),
         ]
-}
-
-// For tools/system/releases. Compiled as applications are: without package access or the features above.
-if Context.environment["HOLDFAST_RELEASES"] != nil {
-    let products: [Target.Dependency] = [
-        "Holdfast", "HoldfastArchive", "HoldfastCommands", "HoldfastHTTP", "HoldfastLedger", "HoldfastMacros",
-        "HoldfastOperations", "HoldfastPostgreSQL", "HoldfastReadModels", "HoldfastS3", "HoldfastTesting",
-        "HoldfastWebhooks", .httpTypes, .logging, .serviceLifecycle, .tracing,
-    ]
-    package.targets += (1...10).map { "API0\($0)0" }.map {
-        .executableTarget(name: $0, dependencies: products, path: "Tests/Releases/\($0)", packageAccess: false)
-    }
-    let examples = "EarlierExamples"
-    let folder = ".build/releases/\(examples)"
-    if FileManager.default.fileExists(atPath: "\(Context.packageDirectory)/\(folder)") {
-        package.targets += [
-            .executableTarget(name: examples, dependencies: products, path: folder, packageAccess: false),
-            .testTarget(
-                name: examples + "Tests", dependencies: [.target(name: examples)] + products, path: folder + "Tests",
-                packageAccess: false),
-        ]
-    }
 }
 
 // SwiftPM recompiles a target reliably only when a direct dependency changes. So each target lists what it imports, and

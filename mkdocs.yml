@@ -41,27 +41,8 @@ plugins:
         docs/operate/deploy.md#proxies-and-connections: docs/operate/proxies.md
         docs/operate/monitor.md#test-the-prometheus-alerts: docs/operate/monitor.md#alerts
         docs/operate/size-a-cluster.md#production-checklist: docs/operate/deploy.md#production-checklist
-        docs/reference/compatibility.md#while-some-nodes-run-05: CHANGELOG.md#upgrading-from-05
-        docs/reference/compatibility.md#while-some-nodes-run-07: CHANGELOG.md#upgrading-from-07
+        docs/reference/compatibility.md: CHANGELOG.md
         docs/reference/known-limits.md#archives: docs/operate/archive.md
-        docs/operate/upgrade.md#from-09-without-downtime: CHANGELOG.md#upgrading-from-09
-        docs/reference/compatibility.md#changes-after-09: CHANGELOG.md#upgrading-from-09
-        docs/operate/upgrade.md#from-08-without-downtime: CHANGELOG.md#upgrading-from-08
-        docs/reference/compatibility.md#changes-after-08: CHANGELOG.md#upgrading-from-08
-        docs/operate/upgrade.md#from-07-without-downtime: CHANGELOG.md#upgrading-from-07
-        docs/reference/compatibility.md#changes-after-07: CHANGELOG.md#upgrading-from-07
-        docs/operate/upgrade.md#from-06-without-downtime: CHANGELOG.md#upgrading-from-06
-        docs/reference/compatibility.md#changes-after-06: CHANGELOG.md#upgrading-from-06
-        docs/operate/upgrade.md#from-05-without-downtime: CHANGELOG.md#upgrading-from-05
-        docs/reference/compatibility.md#changes-after-05: CHANGELOG.md#upgrading-from-05
-        docs/operate/upgrade.md#from-04-without-downtime: CHANGELOG.md#upgrading-from-04
-        docs/operate/upgrade.md#from-03-without-downtime: CHANGELOG.md#upgrading-from-03
-        docs/reference/compatibility.md#changes-after-03: CHANGELOG.md#upgrading-from-03
-        docs/operate/upgrade.md#from-02: CHANGELOG.md#upgrading-from-02
-        docs/reference/compatibility.md#changes-after-02: CHANGELOG.md#upgrading-from-02
-        docs/operate/upgrade.md#from-01: CHANGELOG.md#upgrading-from-01
-        docs/reference/compatibility.md#changes-after-01: CHANGELOG.md#upgrading-from-01
-        docs/operate/upgrade.md#clean-up-after-older-releases: CHANGELOG.md
         docs/reference/known-limits.md#conditions: docs/guides/lists-and-feeds.md#conditions-that-may-surprise-you
         docs/reference/known-limits.md#loads: docs/reference/loader.md
         docs/reference/known-limits.md#crash-tests: docs/guides/test-recovery.md#what-a-test-can-miss
@@ -179,9 +160,7 @@ nav:
           - docs/reference/known-issues.md
           - docs/internals/performance.md
           - SECURITY.md
-      - Releases:
-          - CHANGELOG.md
-          - docs/reference/compatibility.md
+      - Releases: CHANGELOG.md
   - Change Holdfast:
       - CONTRIBUTING.md
       - ARCHITECTURE.md

@@ -122,7 +122,11 @@ struct ReadmeScript: CustomTestStringConvertible {
         }
     }
 
-    static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+    /// The source tree of the previous release, if `tools/system/previous_release` wants its documents to be run.
+    static let previousRelease = ProcessInfo.processInfo.environment["HOLDFAST_PREVIOUS_RELEASE"]
+    static let root =
+        previousRelease
+        ?? URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().path
     static let readme = text("README.md")
 

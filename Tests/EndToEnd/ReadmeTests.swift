@@ -38,10 +38,12 @@ extension EndToEnd {
                     // `timeout` ends the whole process group, including the nodes of a script that hangs.
                     arguments: ["timeout", "--kill-after=5", "120", "bash", "-c", start, "readme", file],
                     errorFile: stage.folder + "/readme.err")
-                let own = (Stage.executable as NSString).deletingLastPathComponent
-                launch.environment = [
-                    "PATH": own + ":" + (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin")
+                let folders = [
+                    ReadmeScript.previousRelease.map { $0 + "/programs" },
+                    (Stage.executable as NSString).deletingLastPathComponent,
+                    ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin",
                 ]
+                launch.environment = ["PATH": folders.compactMap(\.self).joined(separator: ":")]
                 let process = try ChildProcess.start(launch)
                 let exit = try #require(await process.waitForExit(timeout: .seconds(130)))
                 let errors = (try? String(contentsOfFile: stage.folder + "/readme.err", encoding: .utf8)) ?? ""

@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test func `every Swift block of every document is in code that tests run`() throws {
-        // Tests/Releases is mostly compiled without being run.
+        // Tests/Releases belongs to the previous release.
         let neighbours = "tools/system/NeighbourPackage/Sources"
         let sources = try Self.files(".swift", in: "Tests", "Sources/Programs/Examples", neighbours)
             .filter { !$0.hasPrefix("Tests/Releases") }.map { Self.code(try Self.text($0)) }

@@ -10,7 +10,7 @@ import Testing
 
 @testable import HoldfastQueries
 
-/// The checker's rules are frozen, so a difference in this transcript is a break of compatibility or a new correction.
+/// Users' scripts rely on the checker's rules, so a difference in this transcript needs an entry in the changelog.
 @Suite(.queued) struct VerdictTests {
     @Test func `every expression has its recorded verdict`() throws {
         let transcripts = Transcripts()

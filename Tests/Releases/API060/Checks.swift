@@ -1,1 +1,0 @@
-../API010/Checks.swift
