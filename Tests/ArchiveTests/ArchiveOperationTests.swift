@@ -58,19 +58,6 @@ import Testing
         }
     }
 
-    @Test func `a wait names the release that an older coordinator needs`() async throws {
-        try await ArchivedNode.run { test in
-            let older = WatchedCluster(node: test.node) { _ in
-                .failed(RequestFailure(.invalid, Failure(.malformed, "unknown request")))
-            }
-            let failure = try await #require(throws: Failure.self) {
-                try await older.awaitRound(.wait, timeout: hangLimit)
-            }
-            #expect(failure.code.rawValue == "format-holdout")
-            #expect(failure.message.contains("0.6 or later") && !failure.message.contains("finalize"))
-        }
-    }
-
     @Test func `a fetch counts a message as in flight only if it was at the end of the fetched time`() async throws {
         try await ArchivedNode.run { test in
             var times: [WallTime] = []

@@ -229,15 +229,14 @@ import Testing
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
             let real = try await cluster.entities(Counter.self)
             try await fill(real, [("a", 1)])
-            // Release 0.9 ignores `select` in a list of revisions.
-            let older = counters(behind: real) { question in
+            let silent = counters(behind: real) { question in
                 guard case .read(.entities(var selection)) = question.content else { return nil }
                 selection.select = ""
                 var question = question
                 question.content = .read(.entities(selection))
                 return await real.channel.perform(.shard(question), timeout: real.timeout)
             }
-            #expect(await code { try await older.prepareErasure { _ in true } } == .badExpression)
+            #expect(await code { try await silent.prepareErasure { _ in true } } == .unreadableReply)
         }
     }
 

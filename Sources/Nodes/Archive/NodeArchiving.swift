@@ -26,12 +26,10 @@ extension NodeConfiguration {
         archiver = { node in
             try? await node.waitUntilReady()
             let writer = NodeArchiver(node: node, location: location, settings: settings)
-            // It ends with an error only while the cluster is not finalized, which the node reports as a problem.
-            repeat {
-                try? await node.whileArchiving(to: location.address, as: "node \(node.id)", logger: node.logger) {
-                    try await writer.run($0)
-                }
-            } while (try? await Task.sleep(for: .seconds(1))) != nil
+            // It ends only when its task is cancelled.
+            try? await node.whileArchiving(to: location.address, as: "node \(node.id)", logger: node.logger) {
+                try await writer.run($0)
+            }
             await writer.close()
         }
     }

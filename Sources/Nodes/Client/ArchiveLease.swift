@@ -210,7 +210,6 @@ extension ClusterAccess {
     /// - Parameters:
     ///   - name: describes this archiver to people; nil for its process and host.
     ///   - isPermanent: whether an error of `body` should end the archiver.
-    /// - Throws: `format-holdout` before `cluster finalize`.
     package func whileArchiving(
         to location: String, as name: String? = nil, logger: Logger,
         isPermanent: @escaping @Sendable (any Error) -> Bool = { _ in false },
@@ -237,8 +236,7 @@ extension ClusterAccess {
         var isLogged = false
         while true {
             try Task.checkCancellation()
-            do throws(Failure) {
-                let answer = try await ask(.claimArchive(archiver: archiver, progress: nil), .seconds(1))
+            if let answer = try? await ask(.claimArchive(archiver: archiver, progress: nil), .seconds(1)) {
                 if answer.record.archiver == archiver { return answer }
                 if let other = answer.record.archiver, !isLogged {
                     logger.info(
@@ -246,8 +244,6 @@ extension ClusterAccess {
                         metadata: ["archiver": "\(other.name)", "archive": "\(other.location)"])
                     isLogged = true
                 }
-            } catch {
-                if error.code.rawValue == DirectoryRefusal.Code.formatHoldout.rawValue { throw error }
             }
             try await Task.sleep(for: ArchiveLease.interval)
         }
@@ -266,14 +262,11 @@ extension ClusterAccess {
         let (request, end) = (RoundRequest(id: .random(), purpose: purpose), ContinuousClock.now + timeout)
         var obstacle = "the coordinator does not respond"
         repeat {
-            do throws(Failure) {
-                let answer = try await ask(.requestRound(request: request, groups: groups), min(timeout, .seconds(1)))
+            if let answer = try? await ask(.requestRound(request: request, groups: groups), min(timeout, .seconds(1))) {
                 // Nodes that stop together wait for each other, as a round needs a majority.
                 let isOpen = answer.openRequests?.contains { $0 == request || ($0.purpose, purpose) == (.stop, .stop) }
                 if isOpen == false || isEnough(answer) { return answer }
                 obstacle = answer.obstacle ?? "\(answer.record.archiver?.name ?? "the archiver") is still copying"
-            } catch {
-                if error.code.rawValue == DirectoryRefusal.Code.formatHoldout.rawValue { throw error }
             }
         } while (try? await Task.sleep(for: ArchiveLease.pollInterval)) != nil && ContinuousClock.now < end
         throw Failure(.timedOut, obstacle)
@@ -319,24 +312,6 @@ extension ClusterAccess {
     package func ask(_ request: ArchiveRequest, _ timeout: Duration = .seconds(10)) async throws(Failure)
         -> ArchiveAnswer
     {
-        let response = await perform(DirectoryRequest.archive(request).request, timeout: timeout)
-        // A coordinator reports a request from a later release as malformed.
-        if case .failed(let failed) = response, failed.failure.code == .malformed {
-            throw Failure(Failure.Code(DirectoryRefusal.Code.formatHoldout.rawValue), request.upgradeAdvice)
-        }
-        return try response.decoded()
-    }
-}
-
-extension ArchiveRequest {
-    /// What to tell the operator if the coordinator does not know this request.
-    fileprivate var upgradeAdvice: String {
-        switch self {
-        case .claimArchive, .releaseArchive, .beginArchive, .stopArchive, .archivePositions:
-            "archiving needs Holdfast 0.4 or later: \(DirectoryRefusal.archiveNeedsFormat.message)"
-        case .requestRound:
-            "this command needs Holdfast 0.6 or later, but the coordinator runs an earlier release. Upgrade all nodes "
-                + "and archivers, and try again. An archiver that is already running is not affected"
-        }
+        try await perform(DirectoryRequest.archive(request).request, timeout: timeout).decoded()
     }
 }

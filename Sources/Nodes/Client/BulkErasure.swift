@@ -12,7 +12,6 @@ public struct BulkErasure: Sendable {
     fileprivate var entities: [Target] = []
     /// Ids that match and are stored, but are in no list. They are not in `count`, which callers take from an aggregate.
     fileprivate var withoutEvents: [Target] = []
-    fileprivate var note: String?
     /// Set if a Swift caller has selected the entities by their states.
     fileprivate var judge: ErasureJudge?
     /// Each shard's position after the count. A later erasure of an entity answers every attempt to erase it.
@@ -47,7 +46,7 @@ public struct BulkErasure: Sendable {
         public var unfinished: String?
         /// How many further ids were erased that had no events, as when all their commands were refused; nil for none.
         public var erasedWithoutEvents: Int?
-        /// Why such ids may be left, or a message may create an entity again; nil if all shards were searched.
+        /// Why a message may create an entity again, or other kinds may have the tag; nil if all shards were searched.
         public var note: String?
         /// After an erasure by tag: the other kinds that still have entities with that tag; nil for none.
         public var otherKinds: [String]?
@@ -117,8 +116,7 @@ public struct BulkErasure: Sendable {
             return Report(counted: count, remaining: count, unfinished: error.message)
         }
         var report = await erase(entities, key: key, incoming, progress: progress, until: reasonToStop)
-        let notes = [note, incoming.note].compactMap { $0 }
-        report.note = notes.isEmpty ? nil : notes.joined(separator: "; ")
+        report.note = incoming.note
         guard report.unknown + report.remaining == 0 else { return report }
         let others = await erase(withoutEvents, key: key, incoming, progress: { _ in }, until: reasonToStop)
         if others.erased > 0 { report.erasedWithoutEvents = others.erased }
@@ -134,13 +132,7 @@ public struct BulkErasure: Sendable {
         do throws(Failure) {
             _ = try await questions.erase(name, in: shard, traces: traces[shard] ?? [], key: key)
         } catch {
-            // A leader of release 0.8 rejects the name, and erasing must go on working during an upgrade.
-            guard error.code == .malformed else {
-                return report.unfinished = "the tag itself may not be recorded as erased: \(error.message)"
-            }
-            report.add(
-                note: "the list of erasures has only these IDs, and not their tag, as its shard's leader runs an older "
-                    + "release; repeat this erasure after the upgrade")
+            report.unfinished = "the tag itself may not be recorded as erased: \(error.message)"
         }
     }
 
@@ -249,8 +241,6 @@ extension KindQuestions {
                 "the condition has a string that looks like a list after NOT IN, where it counts as one value. "
                     + "\(ExpressionParameters.listAdvice); nothing was erased")
         }
-        // An owner of release 0.3 cannot check an entity's revision before it erases it.
-        try await requireFinalized(for: "erasing many entities")
         let readsStates = judge?.readsStates(condition: text.sql, readsOnlyID: text.readsOnlyID) == true
         let (judge, isSelected) = (readsStates ? judge : nil, judge?.isSelected)
         var erasure = BulkErasure(questions: self, tag: query[.tag], judge: judge)
@@ -283,17 +273,10 @@ extension KindQuestions {
 
     private func addIDsWithoutEvents(_ query: ListQuery, to erasure: inout BulkErasure) async throws(Failure) {
         var found: Set<[UInt8]> = []
-        do throws(Failure) {
-            try await scan(EntitySelection(query, as: .idsWithoutEvents, limit: EntitySelection.limitMax)) {
-                shard, page in
-                for entity in page.entities where found.insert(Array(entity.id.utf8)).inserted {
-                    erasure.withoutEvents.append((entity.id, entity.revision, shard))
-                }
+        try await scan(EntitySelection(query, as: .idsWithoutEvents, limit: EntitySelection.limitMax)) { shard, page in
+            for entity in page.entities where found.insert(Array(entity.id.utf8)).inserted {
+                erasure.withoutEvents.append((entity.id, entity.revision, shard))
             }
-        } catch {
-            // Erasing must go on working during an upgrade.
-            guard error.code == .badExpression else { throw error }
-            erasure.note = "ids whose commands were all refused may be left: \(error.message)"
         }
         // Some of them have had events since. They are usually few, so the counted ids need no set of their own.
         guard !found.isEmpty else { return }

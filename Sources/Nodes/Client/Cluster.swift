@@ -118,9 +118,6 @@ public final class Cluster: ClusterAccess, Service {
     public func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
         let timeout = Duration.seconds(10)
-        if E.hasTags, try await !allowsTags(timeout: timeout) {
-            throw .needsFinalize("giving the kind “\(E.kind)” tags")
-        }
         var change = DirectoryChange(.registerKind(name: E.kind, shards: shards, replication: nil), request: .random())
         change.isTagged = E.hasTags
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout).decoded()

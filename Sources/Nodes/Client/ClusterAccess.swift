@@ -112,13 +112,7 @@ extension ClusterAccess {
         let map = try await clusterMap(timeout: timeout)
         let lacksMajority = map.problems?.contains { $0.type == .noMajority } ?? false
         do throws(Failure) {
-            var status = try await status(timeout: lacksMajority ? min(timeout, .seconds(2)) : timeout)
-            status.problems = status.problems ?? map.problems
-            // A client asks its nodes in turn, and during an upgrade only the newer ones have the list.
-            for _ in status.members where status.problems == nil {
-                status.problems = try? await clusterMap(timeout: .seconds(1)).problems
-            }
-            return (map, .success(status))
+            return (map, .success(try await status(timeout: lacksMajority ? min(timeout, .seconds(2)) : timeout)))
         } catch {
             return ((try? await clusterMap(timeout: .seconds(1))) ?? map, .failure(error))
         }
@@ -135,17 +129,6 @@ extension ClusterAccess {
 
     private func document<D: Decodable>(_ request: ClusterRequest, _ timeout: Duration) async throws(Failure) -> D {
         try await perform(.cluster(request), timeout: timeout).decoded()
-    }
-
-    /// For features that need format floor 4.
-    /// - Throws: `Failure.needsFinalize` while the cluster allows nodes of release 0.3.
-    package func requireFinalized(for feature: String, timeout: Duration) async throws(Failure) {
-        try await status(timeout: timeout).requireFinalized(for: feature)
-    }
-
-    /// Whether a kind can be created with tags. An older coordinator would ignore them, and create it without for good.
-    package func allowsTags(timeout: Duration) async throws(Failure) -> Bool {
-        try await status(timeout: timeout).format ?? 0 >= FormatVersion.oldest
     }
 
     /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
@@ -174,11 +157,10 @@ package struct SettlingWatch {
     private let count: Int
     /// Why it is not over.
     package private(set) var reason = ""
-    /// Since when an older coordinator has shown a settled cluster with these owners.
+    /// Since when the coordinator has shown a settled cluster with these owners.
     private var calm: (since: Duration, owners: [NodeID?])?
 
-    /// A coordinator does not tell its plans if it is older, or while a member is down. It begins them once a node has
-    /// been steady for 2 s.
+    /// A coordinator does not tell its plans while a member is down. It begins them once a node has been steady for 2 s.
     private static let calmMin = Duration.seconds(3)
 
     package init(members: Int) { count = members }
@@ -279,12 +261,6 @@ extension Response {
         do { return try decode(body) } catch {
             throw Failure(.unreadableReply, "the node's response is not a \(Value.self): \(error)")
         }
-    }
-}
-
-extension ClusterStatus {
-    func requireFinalized(for feature: String) throws(Failure) {
-        guard (format ?? 0) >= FormatVersion.oldest else { throw .needsFinalize(feature) }
     }
 }
 

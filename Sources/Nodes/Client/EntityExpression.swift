@@ -105,8 +105,7 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
     }
 
     private mutating func encoded(_ value: some Encodable) -> JSONText? {
-        // As a number, it can also be compared with an integer, and a leader of release 0.7 rejects the comparison with
-        // a decimal field instead of comparing two strings.
+        // As a number, it can also be compared with an integer.
         if let decimal = value as? Decimal, !decimal.isNaN { return JSONText(checked: Array(decimal.description.utf8)) }
         // The fraction keeps SQLite from dividing as integers.
         if let number = value as? Double, number.isFinite { return JSONText(checked: Array(number.description.utf8)) }

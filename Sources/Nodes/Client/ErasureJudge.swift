@@ -60,13 +60,8 @@ struct ErasureJudge: Sendable {
     private static func state<E: Entity>(of entity: ListedEntity, servedWith form: KindForm?, _ own: OwnForm<E>)
         throws(Failure) -> E
     {
-        // A newer leader sends every state, or fails.
-        guard let json = entity.state?.bytes else {
-            throw Failure(
-                .badExpression,
-                "a shard of \(E.kind) is on a node of release 0.9 or older, which cannot send states for an "
-                    + "erasure: upgrade it first. Nothing was erased")
-        }
+        // A leader sends every state, or fails.
+        guard let json = entity.state?.bytes else { throw .unexpectedAnswer }
         let coder = JSONCoder<E>()
         let state: E
         let missing: [String]

@@ -1,5 +1,4 @@
 public import HoldfastEntities
-internal import HoldfastJSON
 package import HoldfastPrimitives
 package import HoldfastProtocol
 
@@ -37,7 +36,7 @@ extension ClusterAccess {
     /// Waits until the flow has no open item.
     ///
     /// The shard's owner keeps the question until then. It is asked again after a failover, by a client each second,
-    /// and if the owner is of release 0.5 or has too many waiters.
+    /// and if the owner has too many waiters.
     /// - Returns: how the flow has ended.
     @discardableResult
     package func waitForFlow(of entity: [UInt8], in shard: ShardID, at index: LogIndex, timeout: Duration)
@@ -54,7 +53,7 @@ extension ClusterAccess {
             var reason: String
             var isOver = patience == .zero
             do throws(Failure) {
-                let progress = try FlowProgress(response, of: entity)
+                let progress: FlowProgress = try response.decoded()
                 guard let item = progress.open else { return progress }
                 reason = item.status(in: shard)
                 isOver = isOver || item.parked != nil || remaining == .zero
@@ -127,18 +126,6 @@ extension Request {
     }
 }
 
-extension FlowProgress {
-    /// An owner of release 0.5 is asked for a list of open items instead.
-    package init(_ response: Response, of entity: [UInt8]) throws(Failure) {
-        self = try response.decoded { json in
-            guard json.first == UInt8(ascii: "[") else { return try JSON.decode(FlowProgress.self, from: json) }
-            let filter = WorkFilter.flow(of: String(decoding: entity, as: UTF8.self), .zero)
-            let open = try JSON.decode([ShardWork].self, from: json).first { $0.passes(filter) }
-            return FlowProgress(open: open, mayHaveRefusals: true)
-        }
-    }
-}
-
 extension ShardWork {
     /// Without the handler's error, which is for operators.
     fileprivate func status(in shard: ShardID) -> String {
@@ -158,20 +145,10 @@ extension ShardWork {
                 kind: shard.kind, shard: UInt32(clamping: shard.number),
                 .read(.work(after: last, isParkedOnly: isParkedOnly, filter: filter)))
             let page: [ShardWork] = try await ask(.shard(question)).decoded()
-            found += page.filter { $0.passes(filter) && isWanted($0) }.prefix(limit - found.count)
+            found += page.filter(isWanted).prefix(limit - found.count)
             guard page.count >= pageMax, let end = page.last else { break }
             last = end.number
         }
         return found
-    }
-
-    /// Nodes of release 0.2 know no filters, and list everything.
-    fileprivate func passes(_ filter: WorkFilter?) -> Bool {
-        switch filter {
-        case nil: true
-        case .outbox: isInOutbox
-        case .timers(let owner): entity == owner && type == "timer"
-        case .flow(let owner, _): entity == owner && type != "timer"
-        }
     }
 }

@@ -8,7 +8,6 @@ extension ClusterAccess {
     /// A longer time that was set before stays, so that no start of a program makes the cluster forget; only
     /// `holdfast kinds set` shortens it. Each remembered id takes about 10 bytes of memory on every replica.
     /// - Parameter window: 1 second to 3650 days; rounded up to seconds.
-    /// - Throws: the code `format-holdout` after an upgrade from release 0.3, until `holdfast cluster finalize` has run.
     public func entities<E: Entity>(_ kind: E.Type, shards: Int, rememberKeysFor window: Duration)
         async throws(Failure) -> EntityCollection<E>
     {
@@ -24,7 +23,6 @@ extension ClusterAccess {
     /// - Throws: the first shard's failure, and how many have changed all the same.
     package func changeKeyWindow(of kind: String, _ change: KeyWindowChange, timeout: Duration) async throws(Failure) {
         let questions = try await questions(about: kind, timeout: timeout)
-        try await requireFinalized(for: KeyWindowChange.feature, timeout: timeout)
         let results = await questions.concurrently(Array(0..<questions.shards)) { (shard) async throws(Failure) in
             _ = try await questions.perform(.setKeyWindow(change), in: shard).body()
         }

@@ -206,7 +206,7 @@ extension KindQuestions {
     ///
     /// - Returns: the shard, and the entry with the erasure. Afterwards the entity has no state and no events, and its
     ///   revisions continue.
-    /// - Parameter key: an erasure that is repeated under it has the first one's result. From format floor 4 on.
+    /// - Parameter key: an erasure that is repeated under it has the first one's result.
     /// - Throws: `.notFound` if the entity does not exist, and `.revisionMismatch` if it is not at `ifRevision`.
     package func erase(_ entity: String, key: String? = nil, ifRevision: UInt64? = nil) async throws(Failure) -> (
         shard: ShardID, receipt: ErasureReceipt
@@ -214,18 +214,9 @@ extension KindQuestions {
         let id = try EntityID(entity)
         let home = shard(of: id)
         if let key { _ = try RequestID(key: key) }
-        if ifRevision != nil { try await requireFinalized(for: "erasing an entity at a revision") }
-        while true {
-            let traces = await response(home, .traces(of: id.bytes))
-            do throws(Failure) {
-                let receipt = try await erase(
-                    id.bytes, in: home, traces: try traces.body(), key: key, ifRevision: ifRevision)
-                return (ShardID(kind: kind, number: home), receipt)
-            } catch {
-                // An owner of release 0.3 has had so many new entries meanwhile that it cannot complete the traces.
-                guard error.code == .conflict, !Task.isCancelled else { throw error }
-            }
-        }
+        let traces = try await response(home, .traces(of: id.bytes)).body()
+        let receipt = try await erase(id.bytes, in: home, traces: traces, key: key, ifRevision: ifRevision)
+        return (ShardID(kind: kind, number: home), receipt)
     }
 
     func erase(_ entity: [UInt8], in shard: Int, traces: [UInt8], key: String? = nil, ifRevision: UInt64? = nil)
@@ -234,11 +225,6 @@ extension KindQuestions {
         let request = ErasureRequest(
             entity: entity, traces: traces, key: key.map { Array($0.utf8) }, expectedRevision: ifRevision)
         return try await perform(.erase(request), in: shard).decoded()
-    }
-
-    /// As `ClusterAccess.requireFinalized(for:timeout:)`.
-    func requireFinalized(for feature: String) async throws(Failure) {
-        try (await ask(.cluster(.status)).decoded() as ClusterStatus).requireFinalized(for: feature)
     }
 
     /// The progress of an erasure.

@@ -1,5 +1,4 @@
 public import HoldfastEntities
-internal import HoldfastExpressions
 internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
@@ -286,22 +285,7 @@ extension KindQuestions {
         }
         var selection = selection
         selection.after = after
-        // A 0.7 leader would compare a bound decimal as a string. The built-in kinds have no field of such a type.
-        selection.needsTypes =
-            !["counter", "ledger"].contains(kind)
-            && selection.expressions.contains { CheckedExpression($0).text.hasParameters }
-        // An owner does this too, unless it is of release 0.4.
-        selection.condition = CheckedExpression(selection.condition).text.sql
-        do throws(Failure) { return try await entities(in: shard, selection) } catch {
-            // Both travel after a zero byte in the condition.
-            guard !selection.tag.isEmpty || selection.needsTypes, error.code == .badExpression,
-                error.message.utf8.firstRange(of: "a zero byte".utf8) != nil
-            else { throw error }
-            let feature = selection.tag.isEmpty ? "use parameters" : "select by tag"
-            throw Failure(
-                .badExpression,
-                "\(kind)/\(shard) is on a node of release 0.7 or older, which cannot \(feature): upgrade it first")
-        }
+        return try await entities(in: shard, selection)
     }
 
     /// The shards that can have entities with this tag; all for an empty one.

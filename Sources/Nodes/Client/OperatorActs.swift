@@ -35,11 +35,6 @@ extension ClusterAccess {
         if case .listActs = request, case .failed(let failed) = response, failed.outcome == .unknown {
             throw Failure(.timedOut, "no coordinator responded before the deadline")
         }
-        // A coordinator of release 0.2 does not know the request.
-        if case .failed(let failed) = response, failed.failure.code == .malformed {
-            let refusal = DirectoryRefusal.actsNotRecorded
-            throw Failure(Failure.Code(refusal.code.rawValue), refusal.message)
-        }
         return try response.decoded()
     }
 }

@@ -19,8 +19,7 @@ final class ServingForms: Sendable {
         self.ask = ask
     }
 
-    /// The schema in the shard of an entity that has sent data of `version`. It can be that of a later version,
-    /// and is nil from a leader of release 0.6.
+    /// The schema in the shard of an entity that has sent data of `version`. It can be that of a later version.
     func form(of version: UInt32, serving entity: [UInt8]) async throws(Failure) -> KindForm? {
         if let form = known.withLock({ $0[version] }) { return form }
         let questions = try await KindQuestions(kind, ask: ask)
@@ -65,7 +64,7 @@ extension EntityReference {
     }
 
     /// Decodes a state. That of an older version is converted by `upgrade`, or rebuilt if a field may have been renamed.
-    /// - Parameter version: the version of the code that made the state; nil from a node of release 0.6.
+    /// - Parameter version: the version of the code that made the state; nil if the leader does not know it.
     func state(
         from json: [UInt8], at revision: UInt64, of version: UInt32?, forms: @autoclosure () -> ServingForms
     ) async throws(Failure) -> E {

@@ -27,8 +27,6 @@ final class EventStream: Sendable {
     static func isAccepted(by accept: String?) -> Bool { mediaRange(in: accept) != nil }
 
     /// Whether the client keeps reconnecting after errors, and so prefers the end of a stream to a stalled one.
-    ///
-    /// This is a parameter of `Accept`, because older nodes would reject a browser's preflight for a new header field.
     static func isFailoverRequested(by accept: String?) -> Bool {
         mediaRange(in: accept)?.contains("failover=true") ?? false
     }

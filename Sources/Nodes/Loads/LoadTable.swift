@@ -13,7 +13,7 @@ struct LoadTable: Sendable {
     private let records: EntityCollection<LoadRecord>
     private let shards: KindQuestions
     private let timeout: Duration
-    /// The prefix of the records of the kind's units. They look like claims, so that earlier releases ignore them.
+    /// The prefix of the records of the kind's units. They are stored like claims, so that searches for loads skip them.
     private let unitPrefix: String
 
     /// Whether the kind that is loaded has tags.
@@ -29,8 +29,6 @@ struct LoadTable: Sendable {
         records = EntityCollection(channel: cluster, timeout: timeout)
         shards = try await cluster.questions(about: kind, timeout: timeout)
         if try await Self.exists(in: cluster, timeout: timeout) { return }
-        // Nodes of release 0.3 have no code for the records, and cannot tell that they have forgotten a key.
-        try await cluster.requireFinalized(for: "loading a file", timeout: timeout)
         _ = try await cluster.change(
             .registerKind(name: LoadRecord.kind, shards: 1, replication: nil), timeout: timeout)
         // The other nodes learn of it a moment later.
@@ -51,7 +49,7 @@ struct LoadTable: Sendable {
         return found.sorted { $0.time < $1.time }
     }
 
-    /// Uses a separate record, because nodes of earlier releases reject new fields in the record of a load.
+    /// Stores a set of `--decimals` in a record of its own.
     func recordUnit(_ decimals: [String: Int]) async throws {
         guard !decimals.isEmpty else { return }
         let json = try JSON.encode(decimals)

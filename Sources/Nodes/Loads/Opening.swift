@@ -1,4 +1,4 @@
-/// The hashes in the `opening` of a load's record. They share one text, as nodes of 0.5 refuse further members.
+/// The hashes in the `opening` of a load's record. They are stored in one string.
 enum Opening: Equatable {
     /// `hundred` is the hash of the file's first hundred commands, and `firstUnused` that of the unused values in its
     /// first line. In a file that `--refused` wrote, `firstUnused` instead covers that line's `load_mark` and

@@ -143,12 +143,11 @@ package struct TrimmingPause {
 
     private static let renewalInterval = Duration.seconds(10)
 
-    /// Runs `body` during a pause. Members with older programs, and those that do not answer, go on trimming; the copy
-    /// notices if that concerns it.
+    /// Runs `body` during a pause. Members that do not respond go on trimming; the copy notices if that concerns it.
     package static func of<Value>(
         _ cluster: any ClusterAccess, _ status: ClusterStatus, during body: () async throws -> Value
     ) async throws -> Value {
-        let members = status.members.filter { $0.isReachable && ($0.format ?? 0) >= FormatVersion.oldest }
+        let members = status.members.filter(\.isReachable)
         let pause = TrimmingPause(cluster: cluster, nodes: members.map(\.node))
         await pause.send(ReplicaInquiry.TrimPause.millisecondsMax)
         let renewals = Task {

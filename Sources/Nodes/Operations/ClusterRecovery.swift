@@ -98,8 +98,8 @@ package struct ClusterRecovery: Sendable {
             let reason = if case .failed(let failed) = answer.response { failed.failure.message } else { "no response" }
             throw OperationFailure(
                 .unavailable, "unavailable",
-                "node \(answer.node) runs at \(address), but does not take part (\(reason)). If it runs release 0.2, "
-                    + "upgrade it; if it is lost, stop it. Then run the same command again.")
+                "node \(answer.node) runs at \(address), but does not take part (\(reason)). If it is lost, "
+                    + "stop it. Then run the same command again.")
         }
         let survey = try JSON.decode(Survey.self, from: body)
         answers[survey.node] = (address, survey)

@@ -26,9 +26,8 @@ public struct NodeReplacement: Hashable, Sendable {
     public var setAside: String
     /// The name of the new node.
     package var newName = ""
-    /// The shards that were pinned to the old node, and are pinned to the new one; nil if an older coordinator did not
-    /// tell.
-    package var pinned: [String]?
+    /// The shards that were pinned to the old node, and are pinned to the new one.
+    package var pinned: [String] = []
 
     /// Sets the folder's files aside, has a new node join on it, and waits until its peers have filled it.
     ///
@@ -93,7 +92,7 @@ public struct NodeReplacement: Hashable, Sendable {
         await node.stop()
         return NodeReplacement(
             replaced: member.id.rawValue, name: member.name, node: node.id.rawValue, setAside: aside.location,
-            newName: newName, pinned: status.silenceMax == nil ? nil : pinned.map(\.shard))
+            newName: newName, pinned: pinned.map(\.shard))
     }
 
     private typealias Beginning = (aside: SetAside, member: Member, status: ClusterStatus)

@@ -60,7 +60,7 @@ package struct ReplicaLogs: Sendable {
 
     /// The replicas with the most history first, and where their logs begin. Among equals the owner comes last.
     ///
-    /// Nodes may retain different amounts, and release 0.3 gives a new replica no history.
+    /// Nodes may retain different amounts.
     package mutating func longestReplicas(of shard: ClusterStatus.ShardState) async -> [(node: NodeID, first: LogIndex)]
     {
         var found: [(node: NodeID, first: LogIndex)] = []
@@ -107,7 +107,7 @@ package struct ReplicaLogs: Sendable {
             if before == point.index { return LogPlace(index: before, term: point.term, checksum: point.checksum) }
             guard before < point.index else { throw Self.trimmed(before) }
             do { return LogPlace(index: before, checksum: try await checksum(of: group, at: before, on: node)) } catch {
-                // Release 0.5 confirms a pause while a trim is being written, and reports that trim a moment later.
+                // A node that has missed the pause of trimming may have trimmed since its status.
                 guard ContinuousClock.now < limit else { throw error }
                 try await Task.sleep(for: .milliseconds(20))
             }

@@ -19,7 +19,7 @@ struct CrashTestCommand: AsyncParsableCommand {
 
             Then it checks that each counter's history is linearizable, that each acknowledged request is in every \
             replica's journal exactly once, that balances are the sums of the events, and that the journals are \
-            equal. Unless --earlier is given, two more callers send atomic transfers, none of which may be applied \
+            equal. Two more callers send atomic transfers, none of which may be applied \
             in part. If a check fails, it keeps all files and prints the seed and the directory.
 
             With --test, it tests your own service. Its commands trigger the faults, so a test of 30 calls needs no \

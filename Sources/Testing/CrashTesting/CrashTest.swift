@@ -187,8 +187,7 @@ package final class CrashTest: Sendable {
                 return obstacle != nil
             }
         } catch {
-            // Any other error is from the release of `--earlier`, which cannot be asked.
-            if error.code == .timedOut { obstacle = error.message }
+            obstacle = error.message
         }
         guard let obstacle else { return }
         throw ChildError(

@@ -37,8 +37,7 @@ package struct EventPlace: Codable, Hashable, Sendable {
 
 /// What a consumer's readers must know besides its position: whether it is paused, and which events are bad.
 ///
-/// This is not a part of `ConsumerRecord`, because a new version of that kind would stop all consumers on nodes of
-/// release 0.8, during an upgrade and after a rollback.
+/// Clusters store this as a kind of its own, so it cannot become a part of `ConsumerRecord`.
 package struct ConsumerControl: Entity, Hashable {
     package static let kind = "holdfast-consumer-control"
     package static let commands: Commands<Self> = ["record": Record.self]

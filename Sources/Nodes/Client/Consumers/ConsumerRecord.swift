@@ -45,8 +45,7 @@ package struct ConsumerRecord: Entity, Hashable {
         package var until: Moment
         package var shards: [Int]
 
-        /// Begins the ID of a reader that reads all shards or none, and calls them shard 0. It is a part of the ID so
-        /// that nodes of release 0.7 can store it.
+        /// Begins the ID of a reader that reads all shards or none, and calls them shard 0. Stored records have it.
         static let exclusivePrefix = "exclusive-"
 
         fileprivate var isExclusive: Bool { id.hasPrefix(Self.exclusivePrefix) }

@@ -126,13 +126,9 @@ extension ConsumerTable {
     }
 
     /// Records an event, and registers the kind at its first use.
-    /// - Throws: `Failure.needsFinalize` if that is not possible yet.
     @discardableResult
     func note(_ event: ConsumerControl.Event, of name: String) async throws(Failure) -> ConsumerControl.Previous {
         if let previous = try await noteIfUsed(event, of: name) { return previous }
-        // Release 0.8 cannot serve the kind, so it must not exist while a rollback is possible.
-        guard try await records.channel.status(timeout: records.timeout).format ?? 0 >= FormatVersion.oldest
-        else { throw .needsFinalize("pausing or resuming a consumer") }
         try await register(ConsumerControl.kind)
         return try await Self.send(ConsumerControl.Record(event: event), to: controls[name].withCancellation(), name)
     }

@@ -13,7 +13,7 @@ struct ReaderShare: Sendable {
     /// Where a new consumer begins.
     let start: FeedPosition?
     /// Whether it reads all shards or none. The record then assigns the feed as a single shard, which goes to the
-    /// reader that joined first. So standbys need no command that nodes of release 0.7 lack.
+    /// reader that joined first.
     private let isExclusive: Bool
     private(set) var shards: Set<Int> = []
     /// When to ask again, before more changes are returned.

@@ -16,7 +16,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// The shard to read first, so that a busy one does not exclude the others.
     var turn: Int
 
-    /// The second adds `partialEntries`. A position without any has the first, which release 0.10 can read.
+    /// The second adds `partialEntries`. A position without any has the first.
     private static let versions: (plain: UInt8, partial: UInt8) = (1, 2)
     /// Enough for 4,096 shards with the greatest numbers.
     private static let textBytesMax = 128 << 10

@@ -42,7 +42,7 @@ struct PartialEntry: Hashable, Sendable {
 }
 
 extension KindQuestions {
-    /// The position with cursors alone, as a consumer's record stores it, so that nodes of release 0.10 can read it.
+    /// The position with cursors alone, because a consumer's record compares and merges only those.
     /// It lies before a split event of which only some parts are delivered.
     func withCursorsOnly(_ position: FeedPosition) async throws(Failure) -> FeedPosition {
         var plain = position

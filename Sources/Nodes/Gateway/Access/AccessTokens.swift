@@ -172,7 +172,7 @@ package struct AccessLimits: Codable, Hashable, Sendable {
     package var commands: [String]?
     /// The prefixes that entity ids must have.
     package var prefixes: [String]?
-    /// The tags, one of which entity ids must have. Older releases refuse a file with this limit, as they do not know it.
+    /// The tags, one of which entity ids must have.
     package var tags: [String]?
     /// The prefixes of the ledgers that may get negative amounts. With only `addTo`, none may.
     package var subtractFrom: [String]?

@@ -857,7 +857,7 @@ async function showState() {
   return true;
 }
 
-/// The figures, the balance after each event that is shown, and its chart. Older nodes send no balance with a counter's events, so it is worked out backwards from the state.
+/// The figures, the balance after each event that is shown, and its chart. A counter's event may lack the balance, so it is worked out backwards from the state.
 function showBalances() {
   const { kind } = wanted(), isShown = isLedger(kind) || isCounter(kind);
   $("entity").classList.toggle("has-balance", isShown);

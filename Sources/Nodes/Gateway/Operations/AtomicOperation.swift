@@ -39,7 +39,7 @@ private let atomicResponses = Responses.write(
     resultsSchema, "All commands are durable on a majority of the shard's replicas"
 )
 // A schema with `payment` here would take the name by which generated clients know the schema of status 422.
-.adding(409, "The idempotency key was already used for other commands, or the cluster's upgrade is not finalized")
+.adding(409, "The idempotency key was already used for other commands")
 .adding(410, "An entity was erased after the request with this key")
 .adding(412, "An entity is not at the revision in its `ifRevision`")
 .adding(

@@ -286,9 +286,7 @@ struct Batch {
         case .document: throw GatewayError.unexpectedReply
         case .failed(let failed):
             if [.revisionMismatch, .fatal].contains(failed.failure.code) { return "refused" }
-            // An owner of release 0.5 looks at the key before the name, and so fails with a conflict if it is used.
-            guard failed.failure.code == .unknownCommand else { throw failed.failure }
-            return "unused"
+            throw failed.failure
         }
     }
 

@@ -240,7 +240,7 @@ struct CommandFlow: Sendable {
 
     /// Whether the answer to `request` leaves nothing to report.
     func hasEndedWell(_ response: Response) -> Bool {
-        (try? FlowProgress(response, of: entity)).map { $0.open == nil && !$0.mayHaveRefusals && $0.hasDrops != true }
+        (try? response.decoded() as FlowProgress).map { $0.open == nil && !$0.mayHaveRefusals && $0.hasDrops != true }
             ?? false
     }
 

@@ -57,7 +57,7 @@ struct PaymentCheck: Sendable {
 
     /// Call it after the reservation: a settlement that these lookups miss then finds the new holds, and ends them.
     /// - Returns: nil if a lookup fails, or if the key is used and no reply identifies its call, as after an erasure or
-    ///   a settlement by release 0.7.
+    ///   for a settlement that release 0.7 has stored.
     func payment(asking http: APIRequest) async -> Payment? {
         var refused: Payment?
         var isUnknown = false

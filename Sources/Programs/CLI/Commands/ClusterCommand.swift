@@ -251,8 +251,7 @@ struct ClusterFinalize: AsyncParsableCommand {
         discussion: """
             After a rolling upgrade, the cluster keeps writing the older formats so that nodes can be downgraded. \
             After you finalize, it writes the new formats, and rejects peers that do not support them. Never start \
-            such a release on one of its data directories: 0.9.0 and earlier may not notice the newer format. Every \
-            node must be up and run this version.
+            such a release on one of its data directories. Every node must be up and run this version.
             """)
 
     @OptionGroup var cluster: ClusterOptions

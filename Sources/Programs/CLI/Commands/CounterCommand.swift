@@ -73,7 +73,7 @@ struct CounterIncrement: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // Nodes of release 0.3 know only `increment`, and a key from then belongs to that command.
+        // Stored idempotency keys belong to `increment`.
         guard min != nil || max != nil || expiresIn != nil else {
             return try await sender.send(Counter.Increment(by: by), to: id)
         }

@@ -72,8 +72,7 @@ struct CounterHistory: AsyncParsableCommand, ShowingCommand {
             }
         }
         guard lacksCause else { return }
-        StandardError.note(
-            "some balances and causes are unknown. Nodes report them from release 0.10 on.", asJSON: output.json)
+        StandardError.note("some log entries do not show their balance and cause.", asJSON: output.json)
     }
 
     private static func row(of stored: EntityEvent) throws -> [JSONValue] {

@@ -87,9 +87,6 @@ struct EntityErase: AsyncParsableCommand {
         let patience = wait ? cluster.longLimit : .seconds(2)
         let key = requestID ?? UniqueID.random().description
         let document = try await cluster.act { acting in
-            if requestID != nil {
-                try await acting.cluster.requireFinalized(for: "an erasure with --request-id", timeout: acting.timeout)
-            }
             do {
                 return try await output.whileWaiting("erasing") {
                     try await acting.erase(id, of: kind, key: key, patience: patience)

@@ -61,12 +61,8 @@ package enum AtomicFile {
         guard let target = try? DurableFile.resolved(path) else { return }
         let folder = DurableFile.parent(of: target)
         let name = URL(fileURLWithPath: target).lastPathComponent
-        for entry in Paths.entries(in: folder) {
-            // Version 0.1 named them `tokens.json.1.new`.
-            let isOld =
-                entry.hasPrefix(name + ".") && entry.hasSuffix(".new")
-                && Int32(entry.dropFirst(name.count + 1).dropLast(4)) != nil
-            if isOld || DraftName.matches(entry, prefix: name + ".", purpose: purpose) { unlink(folder + "/" + entry) }
+        for entry in Paths.entries(in: folder) where DraftName.matches(entry, prefix: name + ".", purpose: purpose) {
+            unlink(folder + "/" + entry)
         }
     }
 }

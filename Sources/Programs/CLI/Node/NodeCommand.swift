@@ -139,9 +139,7 @@ struct NodeRepair: AsyncParsableCommand {
                 bar.show)
         }
         let hasItsName = configuration.name.isEmpty || configuration.name == done.newName
-        let pins =
-            done.pinned.map { $0.isEmpty ? "" : " It has the pinned shards: \($0.joined(separator: ", "))." }
-            ?? " Shards that were pinned to the old node must be pinned again."
+        let pins = done.pinned.isEmpty ? "" : " It has the pinned shards: \(done.pinned.joined(separator: ", "))."
         output.show(
             Replaced(replaced: done.replaced, node: done.node, name: done.newName, setAside: done.setAside),
             text:

@@ -19,16 +19,14 @@ package struct CounterLoad: CrashLoad {
 
     package init() {}
 
-    /// An earlier release may not know tags.
-    package func taggedKinds(in settings: CrashTestSettings) -> [String] { settings.earlierProgram == nil ? kinds : [] }
+    package func taggedKinds(in settings: CrashTestSettings) -> [String] { kinds }
 
     package mutating func runCallers(in test: CrashTest) async {
         // Every other caller has a session. New shards have not forgotten any, so each has epoch 0.
         names.sessions = (0..<test.settings.callers).map {
             $0 % 2 == 1 ? RequestNames.OpenSession(client: UInt64.random(in: .min ... .max), opened: 0) : nil
         }
-        let transferCallerCount = taggedKinds(in: test.settings).isEmpty ? 0 : TransferCaller.count
-        async let transferring = test.concurrently(transferCallerCount) { number in
+        async let transferring = test.concurrently(TransferCaller.count) { number in
             var caller = TransferCaller(number, test)
             await caller.run()
             return caller

@@ -13,7 +13,6 @@ package struct ShellLoad: CrashLoad {
     package init() {}
 
     package func taggedKinds(in settings: CrashTestSettings) -> [String] {
-        guard settings.earlierProgram == nil else { return [] }
         let kinds = settings.nodeEnvironment["HOLDFAST_KINDS"] ?? "counter"
         let running = kinds.split { $0 == "," || $0.isWhitespace }.map(String.init)
         return ["counter", "ledger"].filter { running.contains($0) }
