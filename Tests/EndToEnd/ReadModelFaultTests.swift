@@ -149,7 +149,7 @@ extension EndToEnd {
 
                 var (truth, found) = (Truth(), Truth())
                 _ = try await eventually(every: .milliseconds(100)) { () -> Bool in
-                    let inFlight = try await accounts.list(where: "state->>'inFlight' > 0", limit: 1).items
+                    let inFlight = try await accounts.list(matching: "state->>'inFlight' > 0", limit: 1).items
                     truth = try Truth(journals: nodes.map { "\($0.launch.data)/journal.db" })
                     found = try files(folder)
                     return inFlight.isEmpty && found == truth

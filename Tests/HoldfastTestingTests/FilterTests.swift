@@ -70,7 +70,7 @@ private struct HarmlessShip: Entity {
                 ships.prepareErasure { $0.hazard < .high }, ships.prepareErasure(prefix: "m", filter: isSafe),
                 ships.prepareErasure(tag: "@b", filter: isSafe),
                 ships.prepareErasure(matching: "id != \("low:@a")", filter: isSafe),
-                ships.prepareErasure(tag: "@a", where: "hazard != 'low'", filter: isSafe),
+                ships.prepareErasure(tag: "@a", matching: "hazard != 'low'", filter: isSafe),
             ]
             #expect(
                 selections.map { $0.ids.sorted().joined(separator: " ") } == [

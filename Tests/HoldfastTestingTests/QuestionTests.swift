@@ -42,9 +42,9 @@ import Testing
             let topTen = try await counters.list(orderBy: "balance desc", limit: 10)
             #expect(used == 496 && topTen.map(\.state?.balance) == [31, 31, 31, 30, 29, 28, 27, 26, 25, 24])
             #expect(topTen.prefix(3).map(\.id) == ["B", "acme:2026-12-31", "b"])
-            #expect(try await counters.count(where: "state->>'balance' > 29") == 4)
+            #expect(try await counters.count(matching: "state->>'balance' > 29") == 4)
             #expect(try await counters.minimum(of: "id", as: String.self) == "B")
-            #expect(try await counters.maximum(of: "balance", as: Int.self, where: "state->>'balance' < 9") == 8)
+            #expect(try await counters.maximum(of: "balance", as: Int.self, matching: "state->>'balance' < 9") == 8)
             let doubled = try await counters.list(
                 select: "state->>'balance' * 2", as: Int.self, orderBy: "balance", limit: 2)
             #expect(doubled.map(\.state) == [2, 4])
@@ -67,7 +67,7 @@ import Testing
                 counters,
                 [("acme:2026-11-30", 9), ("acme:2026-12-01", 40), ("acme:2026-12-02", 2), ("zeta:2026-12-02", 7)])
             let bill = try await counters.groups(
-                by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance", where: "id GLOB '*:2026-12-*'"
+                by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance", matching: "id GLOB '*:2026-12-*'"
             )
             #expect(bill.map(\.key) == ["acme", "zeta"] && bill.map(\.sum) == [42, 7])
         }
@@ -182,7 +182,7 @@ import Testing
             let counters = try await cluster.entities(Counter.self)
             try await fill(counters, (1...264).map { ("acme:\($0)", 1) } + [("other", 1)])
             #expect(await code { try await counters.prepareErasure() } == .malformed)
-            #expect(await code { try await counters.prepareErasure(where: "balance = 0 OR 1") } == .badExpression)
+            #expect(await code { try await counters.prepareErasure(matching: "balance = 0 OR 1") } == .badExpression)
 
             let erasure = try await counters.prepareErasure(prefix: "acme:")
             try await fill(counters, [("acme:new", 1), ("acme:7", 1)])
@@ -212,7 +212,7 @@ import Testing
             }
             try await refuse("a:refused", "a:used", "a:later", "b", key: "first")
             try await fill(counters, [("a:used", 1)])
-            #expect(try await counters.prepareErasure(where: "revision < 9").countWithoutEvents == 0)
+            #expect(try await counters.prepareErasure(matching: "revision < 9").countWithoutEvents == 0)
             let erasure = try await counters.prepareErasure(prefix: "a:")
             try await fill(counters, [("a:later", 1)])
             let report = await erasure.erase()
@@ -221,7 +221,7 @@ import Testing
             #expect(try await counters.prepareErasure(prefix: "a:").countWithoutEvents == 0)
 
             try await refuse("a:refused", "a:used", key: "second")
-            #expect(try await counters.prepareErasure(where: "id != 'a:later'").erase().erasedWithoutEvents == 3)
+            #expect(try await counters.prepareErasure(matching: "id != 'a:later'").erase().erasedWithoutEvents == 3)
         }
     }
 
@@ -253,7 +253,7 @@ import Testing
                 if id == Array("c100".utf8) { return .failed(RequestFailure(.notCommitted, .overloaded, "busy")) }
                 _ = await real.channel.perform(.shard(question), timeout: real.timeout)
                 return .failed(RequestFailure(.unknown, .timedOut, "no answer"))
-            }.prepareErasure(where: "true")
+            }.prepareErasure(matching: "true")
             let report = await erasure.erase()
             #expect([report.erased, report.unknown, report.remaining] == [0, 255, 9])
             #expect(report.unfinished == "“c100”: busy")

@@ -270,8 +270,8 @@ extension Invoice {
             let groups = try await stored.invoices.groups(by: "total > 50", as: Int.self, min: "total", max: "due")
             #expect(groups.map(\.min) == ["9.5", "100"])
             #expect(groups.map(\.max) == ["2026-03-01T11:00:00.000Z", "2026-03-01T15:00:00.000Z"])
-            #expect(try await stored.invoices.prepareErasure(where: "stage != 'listed'").ids.sorted() == ["a", "d"])
-            #expect(try await stored.invoices.prepareErasure(where: "discount != ''").ids.sorted() == ["c", "d"])
+            #expect(try await stored.invoices.prepareErasure(matching: "stage != 'listed'").ids.sorted() == ["a", "d"])
+            #expect(try await stored.invoices.prepareErasure(matching: "discount != ''").ids.sorted() == ["c", "d"])
             await stored.expectRejection(saying: "is a decimal") {
                 try await stored.invoices.prepareErasure(matching: "discount != \("")")
             }
@@ -320,18 +320,18 @@ extension Invoice {
                 ("state->>'$.first.count' < '10'", "with a number", "state->>'$.first.count' < 10", "abcd"),
             ] {
                 await stored.expectRejection(saying: advice) {
-                    try await stored.invoices.prepareErasure(where: condition)
+                    try await stored.invoices.prepareErasure(matching: EntityExpression(sql: condition))
                 }
                 #expect(try await stored.ids(EntityExpression(sql: corrected)).joined() == expected, "\(corrected)")
             }
-            #expect(try await stored.invoices.list(orderBy: "\(ranks) desc", limit: 2).map(\.id) == ["d", "b"])
+            #expect(try await stored.invoices.list(orderBy: "\(sql: ranks) desc", limit: 2).map(\.id) == ["d", "b"])
             let cents = "CAST(round(price * 100) AS INTEGER)"
             await stored.expectRejection(saying: cents) { try await stored.invoices.sum(of: "total") }
-            #expect(try await stored.invoices.sum(of: cents.replacing("price", with: "total")) == 138_450)
+            #expect(try await stored.invoices.sum(of: "\(sql: cents.replacing("price", with: "total"))") == 138_450)
         }
     }
 
-    @Test func `interpolated values are bound in every expression, and strings are pasted as before`() async throws {
+    @Test func `interpolated values are bound in every expression`() async throws {
         try await store(Self.four) { (stored) async throws in
             let (invoices, name, now, limit) = (stored.invoices, "O'Brien", Self.noon, Decimal(20))
             let overdue = try await invoices.count(matching: "customer = \(name) AND due < \(now) AND total > \(limit)")
@@ -368,8 +368,30 @@ extension Invoice {
             ] as [(EntityExpression, String)] {
                 await stored.expectRejection(saying: reason) { try await invoices.count(matching: condition) }
             }
-            let (field, pasted) = ("customer", "ann")
-            #expect(try await invoices.count(where: "\(field) = '\(pasted)'") == 3)
+            #expect(try await invoices.count(matching: "\(sql: "customer") = \("ann")") == 3)
+        }
+    }
+
+    @Test func `a name with quotes selects only itself for an erasure`() async throws {
+        try await store(Self.four) { (stored) async throws in
+            let name = "x' OR id > '"
+            #expect(try await stored.invoices.prepareErasure(matching: "id = \(name)").count == 0)
+            await stored.expectRejection(saying: "without quotes") {
+                try await stored.invoices.prepareErasure(matching: "id = '\(name)'")
+            }
+        }
+    }
+
+    @Test func `the name of a field that is interpolated as a value is rejected`() async throws {
+        try await store(Self.four) { (stored) async throws in
+            let (invoices, field) = (stored.invoices, "customer")
+            await stored.expectRejection(saying: field) { try await invoices.minimum(of: "\(field)", as: String.self) }
+            await stored.expectRejection(saying: field) { try await invoices.list(orderBy: "\(field) desc", limit: 1) }
+            await stored.expectRejection(saying: field) { try await invoices.list(select: "\(field)", as: String.self) }
+            await stored.expectRejection(saying: field) { try await invoices.sum(of: "length(\(field))") }
+            await stored.expectRejection(saying: field) {
+                try await invoices.groups(by: "lower(\(field))", as: String.self)
+            }
         }
     }
 

@@ -113,11 +113,11 @@ private final class Connection: ClusterAccess {
         let members = members(M.self)
         await expectRejection { try await members.prepareErasure { $0.isInactive } }
         for condition in ["loans = 1", "loans = 99", #""loans" = 1"#] {
-            await expectRejection { try await members.prepareErasure(where: condition) }
+            await expectRejection { try await members.prepareErasure(matching: EntityExpression(sql: condition)) }
         }
         await expectRejection { try await members.prepareErasure(matching: "loans = \(1)") }
         #expect(try await members.prepareErasure(prefix: "a").count == 1)
-        #expect(try await members.prepareErasure(where: "id IN ('a', 'b')").count == 2)
+        #expect(try await members.prepareErasure(matching: "id IN ('a', 'b')").count == 2)
     }
 
     @Test func `a newer or older caller selects by ID, but not by state`() async throws {

@@ -413,7 +413,7 @@ private struct ConditionMaker {
                 let groups = try await rentals.groups(by: field, as: Key.self)
                 let expected = Dictionary(grouping: states, by: key).mapValues(\.count)
                 #expect(Dictionary(uniqueKeysWithValues: groups.map { ($0.key, $0.count) }) == expected, "\(field)")
-                let selected = try await rentals.list(select: "(\(field))", as: Key.self, where: "id = 'r1'")
+                let selected = try await rentals.list(select: "(\(sql: field))", as: Key.self, matching: "id = 'r1'")
                 #expect(selected.items.map(\.state) == [key(states[1])], "\(field)")
             }
             let discount = try #require(states.compactMap(\.discount).first)

@@ -112,7 +112,7 @@ package struct AggregateDocument: Encodable, Sendable {
     }
 }
 
-/// The entities that have one value in common; see ``EntityCollection/groups(by:as:sum:min:max:prefix:where:)``.
+/// The entities that have one value in common; see ``EntityCollection/groups(by:as:sum:min:max:tag:prefix:matching:)``.
 public struct AggregateGroup<Key> {
     /// The value that they have in common.
     public var key: Key
@@ -131,90 +131,77 @@ extension AggregateGroup: Equatable where Key: Equatable {}
 
 /// Aggregates, which the shards' owners compute.
 ///
-/// A `value` is the name of a stored member, `id`, `revision`, or an SQLite expression over `id`, `revision` and `state`.
-/// `prefix` and `condition` are those of ``list(prefix:where:limit:after:)``. The result includes every command that was
-/// answered before the call, and may include later ones. It is never partial: the call throws if a shard does not answer.
+/// A `value` is the name of a field, `id`, `revision`, or an expression over them. `tag`, `prefix` and `condition` are
+/// those of ``list(tag:prefix:matching:limit:after:)``. The result includes every command that was answered before the
+/// call, and may include later ones. It is never partial: the call throws if a shard does not answer.
 extension EntityCollection {
     /// The number of entities that have events and match.
-    public func count(prefix: String = "", where condition: String = "") async throws(Failure) -> Int {
-        try await questions().aggregate([.prefix: prefix, .condition: condition]).count
+    public func count(tag: String? = nil, prefix: String = "", matching condition: EntityExpression? = nil)
+        async throws(Failure) -> Int
+    {
+        try await aggregate([.condition: condition], tag, prefix).count
     }
 
-    /// The exact sum of a member or an SQLite expression over the entities that match; 0 if there are none.
+    /// The exact sum of a field or an expression over the entities that match; 0 if there are none.
     ///
     /// ```swift
-    /// let used = try await counters.sum(of: "balance", prefix: "usage:@acme:2026-12")
+    /// let used = try await counters.sum(of: "balance", tag: "@acme", prefix: "usage:")
     /// ```
     /// - Throws: `.badExpression` if a value is not an integer, or if the sum overflows; `.quarantined` if a state cannot
     ///   be read; and why a shard does not answer.
-    public func sum(of value: String, prefix: String = "", where condition: String = "") async throws(Failure) -> Int64
-    {
-        try await aggregate(.sum, of: value, prefix, condition).sum ?? 0
+    public func sum(
+        of value: EntityExpression, tag: String? = nil, prefix: String = "", matching condition: EntityExpression? = nil
+    ) async throws(Failure) -> Int64 {
+        try await aggregate([.sum: value, .condition: condition], tag, prefix).sum ?? 0
     }
 
-    /// Like ``count(prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
-    public func count(tag: String, prefix: String = "", where condition: String = "") async throws(Failure) -> Int {
-        try await questions().aggregate([.tag: tag, .prefix: prefix, .condition: condition]).count
-    }
-
-    /// Like ``sum(of:prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
-    public func sum(of value: String, tag: String, prefix: String = "", where condition: String = "")
-        async throws(Failure) -> Int64
-    {
-        try ListParameter.sum.require(value)
-        return try await questions().aggregate([.sum: value, .tag: tag, .prefix: prefix, .condition: condition]).sum
-            ?? 0
-    }
-
-    /// The least value of a member or an SQLite expression among the entities that match; nil if none has one.
+    /// The least value of a field or an expression among the entities that match; nil if none has one.
     public func minimum<Value: Decodable>(
-        of value: String, as type: Value.Type, prefix: String = "", where condition: String = ""
+        of value: EntityExpression, as type: Value.Type, tag: String? = nil, prefix: String = "",
+        matching condition: EntityExpression? = nil
     ) async throws(Failure) -> Value? {
-        try Self.decode(try await aggregate(.min, of: value, prefix, condition).min)
+        try Self.decode(try await aggregate([.min: value, .condition: condition], tag, prefix).min)
     }
 
-    /// The greatest value of a member or an SQLite expression among the entities that match; nil if none has one.
+    /// The greatest value of a field or an expression among the entities that match; nil if none has one.
     public func maximum<Value: Decodable>(
-        of value: String, as type: Value.Type, prefix: String = "", where condition: String = ""
+        of value: EntityExpression, as type: Value.Type, tag: String? = nil, prefix: String = "",
+        matching condition: EntityExpression? = nil
     ) async throws(Failure) -> Value? {
-        try Self.decode(try await aggregate(.max, of: value, prefix, condition).max)
+        try Self.decode(try await aggregate([.max: value, .condition: condition], tag, prefix).max)
     }
 
-    /// Counts and aggregates separately for each value of a member or an SQLite expression, in one pass.
+    /// Counts and aggregates separately for each value of a field or an expression, in one pass.
     ///
     /// ```swift
     /// let bill = try await counters.groups(by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance")
     /// ```
-    /// - Parameter type: of the keys; an optional one if the value may be null.
+    /// `type` is that of the keys, and must be optional if the value may be null.
     /// - Returns: the groups in the order of their keys: numbers, then texts by their bytes, then null.
-    /// - Throws: as ``sum(of:prefix:where:)``, and `.tooLarge` for more than 100,000 groups.
+    /// - Throws: as ``sum(of:tag:prefix:matching:)``, and `.tooLarge` for more than 100,000 groups.
     public func groups<Key: Decodable>(
-        by value: String, as type: Key.Type, sum: String? = nil, min: String? = nil, max: String? = nil,
-        prefix: String = "", where condition: String = ""
+        by value: EntityExpression, as type: Key.Type, sum: EntityExpression? = nil, min: EntityExpression? = nil,
+        max: EntityExpression? = nil, tag: String? = nil, prefix: String = "",
+        matching condition: EntityExpression? = nil
     ) async throws(Failure) -> [AggregateGroup<Key>] {
-        var query: ListQuery = [.group: value, .sum: sum, .min: min, .max: max].compactMapValues { $0 }
-        for (parameter, text) in query { try parameter.require(text) }
-        query[.prefix] = prefix
-        query[.condition] = condition
-        return try Self.groups(in: try await questions().aggregate(query))
-    }
-
-    static func groups<Key: Decodable>(in document: AggregateDocument) throws(Failure) -> [AggregateGroup<Key>] {
-        try (document.groups ?? []).map { (group) throws(Failure) in
+        let expressions: ListQuery.Expressions = [
+            .group: value, .sum: sum, .min: min, .max: max, .condition: condition,
+        ]
+        return try (await aggregate(expressions, tag, prefix).groups ?? []).map { (group) throws(Failure) in
             AggregateGroup(
                 key: try Self.decode(group.key ?? .null, as: Key.self), count: group.count, sum: group.sum ?? 0,
                 min: group.min ?? .null, max: group.max ?? .null)
         }
     }
 
-    private func aggregate(_ function: ListParameter, of value: String, _ prefix: String, _ condition: String)
+    private func aggregate(_ expressions: ListQuery.Expressions, _ tag: String?, _ prefix: String)
         async throws(Failure) -> AggregateDocument
     {
-        try function.require(value)
-        return try await questions().aggregate([function: value, .prefix: prefix, .condition: condition])
+        let query = try ListQuery(expressions, tag: tag, prefix: prefix)
+        return try await questions().aggregate(query)
     }
 
-    static func decode<Value: Decodable>(_ value: JSONValue?) throws(Failure) -> Value? {
+    private static func decode<Value: Decodable>(_ value: JSONValue?) throws(Failure) -> Value? {
         guard let value, !value.isNull else { return nil }
         return try decode(value, as: Value.self)
     }

@@ -191,27 +191,29 @@ extension EntityCollection {
     /// Counts the entities that match, so that exactly those can be erased.
     ///
     /// ```swift
-    /// let erasure = try await counters.prepareErasure(prefix: "usage:@acme:")
-    /// print("erasing \(erasure.count) counters")
+    /// let erasure = try await visits.prepareErasure(tag: "@acme") { $0.hazard < .high }
+    /// print("erasing \(erasure.count) visits")
     /// try await erasure.eraseAll()
     /// ```
     /// - Parameters:
-    ///   - prefix: only ids that begin with it.
-    ///   - condition: an SQLite expression over `id`, `revision` and `state`; `true` matches all.
-    /// - Throws: `.malformed` if both are empty; `.versionsDiffer` if the condition uses more than `id`, and a shard
-    ///   serves another version of the kind than this program has; otherwise as ``count(prefix:where:)``.
-    /// - Complexity: keeps the ids in memory.
-    public func prepareErasure(prefix: String = "", where condition: String = "") async throws(Failure) -> BulkErasure {
-        try await questions().prepareErasure(
-            [.prefix: prefix, .condition: condition], judge: ErasureJudge(E.self, filter: nil))
-    }
-
-    /// Like ``prepareErasure(prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
-    public func prepareErasure(tag: String, prefix: String = "", where condition: String = "") async throws(Failure)
-        -> BulkErasure
-    {
-        try await questions().prepareErasure(
-            [.tag: tag, .prefix: prefix, .condition: condition], judge: ErasureJudge(E.self, filter: nil))
+    ///   - tag: only IDs that have exactly this tag, such as `@acme`.
+    ///   - prefix: only IDs that begin with it.
+    ///   - condition: only entities that match it; `true` matches all. The shards' leaders evaluate it.
+    ///   - isSelected: runs in this process, once for each remaining state. An entity that has had events since the
+    ///     closure saw it is not erased. Nor is an ID without events.
+    /// - Throws: `.malformed` if no argument selects anything; `.versionsDiffer` if the selection uses more than `id`,
+    ///   and a shard serves another version of the kind than this program has; `.quarantined` or `.unreadableReply` if
+    ///   a state cannot be read; otherwise as ``count(tag:prefix:matching:)``.
+    /// - Complexity: keeps the selected IDs in memory. With a closure, it transfers and decodes every state that the other
+    ///   arguments leave, a few pages at a time.
+    public func prepareErasure(
+        tag: String? = nil, prefix: String = "", matching condition: EntityExpression? = nil,
+        filter isSelected: (@Sendable (E) -> Bool)? = nil
+    ) async throws(Failure) -> BulkErasure {
+        var query = try ListQuery([.condition: condition], tag: tag, prefix: prefix)
+        // A closure alone is a selection too.
+        if isSelected != nil, condition == nil { query[.condition] = "true" }
+        return try await questions().prepareErasure(query, judge: ErasureJudge(E.self, filter: isSelected))
     }
 }
 

@@ -16,8 +16,8 @@ internal import HoldfastProtocol
 /// same type. An array or a short range of integers after `IN` is a list of values, and other ranges need `BETWEEN`. To
 /// compare with a value that may be nil, use `IS` instead of `=`.
 ///
-/// The methods of ``EntityCollection`` that have the argument `matching:` take all their expressions as this type.
-/// Those with `where:` take a plain `String`, into which Swift pastes interpolated values.
+/// The methods of ``EntityCollection`` take all their expressions as this type. To insert SQL that your program has
+/// chosen, such as a field's name, write `\(sql: name)`.
 public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
     private enum Part {
         case sql(String)

@@ -4,6 +4,18 @@ internal import HoldfastJSON
 internal import HoldfastProtocol
 
 extension ListQuery {
+    typealias Expressions = KeyValuePairs<ListParameter, EntityExpression?>
+
+    /// The query of a Swift call, with the values of its expressions bound.
+    init(_ expressions: Expressions, tag: String?, prefix: String) throws(Failure) {
+        self = [.prefix: prefix]
+        self[.tag] = tag
+        for (parameter, expression) in expressions {
+            self[parameter] = try expression?.bound(as: parameter)
+            try parameter.require(self[parameter])
+        }
+    }
+
     /// The query without `params`, whose values are bound in all its expressions.
     /// - Parameter trustsEmptyValues: whether an empty string is checked as if the caller had written `''` in its place.
     /// - Throws: also for a value that is not used. Its parameter may be in quotes, where it would be compared as a string.

@@ -4,35 +4,15 @@ internal import HoldfastPrimitives
 package import HoldfastProtocol
 import HoldfastTestSwitches
 
-/// Some of a kind's entities, and where to go on.
-public struct EntityList<E: Entity>: Sendable {
+/// A page of entities, with their states or with what was selected from them.
+public struct EntityList<Value: Sendable>: Sendable {
     /// One entity, as its shard has it.
     public struct Item: Sendable {
         /// The entity's id.
         public var id: String
         /// How many events it has had.
         public var revision: UInt64
-        /// The state; nil for an entity that this version of the program cannot read.
-        public var state: E?
-    }
-
-    /// By shard, and in a shard by the bytes of their ids.
-    public var items: [Item]
-    /// What `after` of the next page takes; nil if there are no more.
-    public var next: String?
-}
-
-/// Selected parts of some entities' states, and where to go on.
-///
-/// ``EntityList`` is a separate type, as applications' extensions of it and its items rely on `E: Entity`.
-public struct SelectedList<Value: Sendable>: Sendable {
-    /// One entity.
-    public struct Item: Sendable {
-        /// The entity's id.
-        public var id: String
-        /// How many events it has had.
-        public var revision: UInt64
-        /// What was selected from the state; nil for an entity that the node's program cannot read.
+        /// The state, or what was selected from it; nil for an entity that the node's program cannot read.
         public var state: Value?
     }
 
@@ -42,89 +22,42 @@ public struct SelectedList<Value: Sendable>: Sendable {
     public var next: String?
 }
 
-extension EntityList {
-    init(_ page: SelectedList<E>) {
-        self.init(items: page.items.map { Item(id: $0.id, revision: $0.revision, state: $0.state) }, next: page.next)
-    }
-}
-
-extension SelectedList: Encodable where Value: Encodable {}
-extension SelectedList.Item: Encodable where Value: Encodable {}
+extension EntityList: Encodable where Value: Encodable {}
+extension EntityList.Item: Encodable where Value: Encodable {}
 
 extension EntityCollection {
-    /// All entities that match, fetched page by page as by ``list(prefix:where:limit:after:)``.
-    ///
-    /// ```swift
-    /// for try await account in accounts.all(where: "NOT isClosed") { print(account.id) }
-    /// ```
-    /// To put a value into the condition, use ``all(tag:prefix:matching:)``.
-    public func all(prefix: String = "", where condition: String = "")
-        -> some AsyncSequence<EntityList<E>.Item, any Error> & Sendable
-    {
-        all(select: "", as: E.self, prefix: prefix, where: condition).map {
-            EntityList<E>.Item(id: $0.id, revision: $0.revision, state: $0.state)
-        }
-    }
-
-    /// Parts of the states of all entities that match; see ``list(select:as:prefix:where:limit:after:)``.
-    public func all<Value: Decodable & Sendable>(
-        select: String, as type: Value.Type, prefix: String = "", where condition: String = ""
-    ) -> some AsyncSequence<SelectedList<Value>.Item, any Error> & Sendable {
-        PagedSequence(cursor: ListCursor.start.description) { cursor in
-            let page = try await list(
-                select: select, as: type, prefix: prefix, where: condition, limit: 1_024, after: cursor)
-            return (page.items, page.next)
-        }
-    }
-
-    /// All entities whose ids have exactly this tag, such as `@acme`, and that match.
-    public func all(tag: String, prefix: String = "", where condition: String = "")
-        -> some AsyncSequence<EntityList<E>.Item, any Error> & Sendable
-    {
-        PagedSequence(cursor: ListCursor.start.description) { cursor in
-            let page = try await list(tag: tag, prefix: prefix, where: condition, limit: 1_024, after: cursor)
-            return (page.items, page.next)
-        }
-    }
-
-    /// Like ``list(prefix:where:limit:after:)``, for the entities whose ids have exactly this tag, such as `@acme`.
-    public func list(
-        tag: String, prefix: String = "", where condition: String = "", limit: Int = 100, after cursor: String? = nil
-    ) async throws(Failure) -> EntityList<E> {
-        let query: ListQuery = [.tag: tag, .prefix: prefix, .condition: condition]
-        return EntityList(try await list(query, after: cursor, limit: min(max(limit, 1), 1_024)))
-    }
-
     /// Lists a page of entities.
     ///
     /// ```swift
-    /// var page = try await accounts.list(where: "NOT isClosed")
-    /// while let next = page.next { page = try await accounts.list(where: "NOT isClosed", after: next) }
+    /// var page = try await accounts.list(matching: "NOT isClosed")
+    /// while let next = page.next { page = try await accounts.list(matching: "NOT isClosed", after: next) }
     /// ```
-    /// Each page is current for its shard. A list is a scan of one shard after the other. To put a value into the
-    /// condition, use ``list(tag:prefix:matching:limit:after:)``.
+    /// Each page is current for its shard. A list is a scan of one shard after the other.
     /// - Parameters:
-    ///   - prefix: only ids that begin with it.
-    ///   - condition: an SQLite expression over `id`, `revision` and `state`, which is JSON.
+    ///   - tag: only IDs that have exactly this tag, such as `@acme`.
+    ///   - prefix: only IDs that begin with it.
+    ///   - condition: only entities that match this expression over `id`, `revision`, `state` and the state's fields.
     ///   - limit: the most entities, 1 to 1,024. A page may have fewer and still not be the last.
     ///   - cursor: `next` of the page before.
     /// - Throws: `.badExpression`, `.malformed` for a cursor that is none, and why there is no answer.
     public func list(
-        prefix: String = "", where condition: String = "", limit: Int = 100, after cursor: String? = nil
+        tag: String? = nil, prefix: String = "", matching condition: EntityExpression? = nil, limit: Int = 100,
+        after cursor: String? = nil
     ) async throws(Failure) -> EntityList<E> {
-        EntityList(
-            try await list(select: "", as: E.self, prefix: prefix, where: condition, limit: limit, after: cursor))
+        let query = try ListQuery([.condition: condition], tag: tag, prefix: prefix)
+        return try await list(query, after: cursor, limit: min(max(limit, 1), 1_024))
     }
 
-    /// Like ``list(prefix:where:limit:after:)``, but the shards' owners send only a part of each state.
-    /// - Parameter select: names of stored members, as in `title,free`, which give an object; or an SQLite expression,
-    ///   as in `json_array_length(state, '$.tickets')`.
+    /// Like ``list(tag:prefix:matching:limit:after:)``, but the shards' leaders send only a part of each state.
+    ///
+    /// `select` has names of fields, as in `title,free`, which give an object, or one expression, as in
+    /// `json_array_length(tickets)`.
     public func list<Value: Decodable & Sendable>(
-        select: String, as type: Value.Type, prefix: String = "", where condition: String = "", limit: Int = 100,
-        after cursor: String? = nil
-    ) async throws(Failure) -> SelectedList<Value> {
-        try await list(
-            [.prefix: prefix, .condition: condition, .select: select], after: cursor, limit: min(max(limit, 1), 1_024))
+        select: EntityExpression, as type: Value.Type, tag: String? = nil, prefix: String = "",
+        matching condition: EntityExpression? = nil, limit: Int = 100, after cursor: String? = nil
+    ) async throws(Failure) -> EntityList<Value> {
+        let query = try ListQuery([.select: select, .condition: condition], tag: tag, prefix: prefix)
+        return try await list(query, after: cursor, limit: min(max(limit, 1), 1_024))
     }
 
     /// The first entities in an order, from all shards.
@@ -132,57 +65,78 @@ extension EntityCollection {
     /// ```swift
     /// let topTen = try await counters.list(orderBy: "balance desc", limit: 10)
     /// ```
-    /// - Parameters:
-    ///   - order: a stored member or an SQLite expression, then perhaps `asc` or `desc`. Null comes last, and ties go by
-    ///     the bytes of the ids.
-    ///   - prefix: only ids that begin with it.
-    ///   - condition: an SQLite expression over `id`, `revision` and `state`, which is JSON.
-    ///   - limit: the most entities, 1 to 1,024.
+    /// `order` is a field or an expression, which `asc` or `desc` may follow. Null comes last, and ties go by the bytes
+    /// of the ids. The other arguments are those of ``list(tag:prefix:matching:limit:after:)``.
     /// - Throws: `.badExpression`; `.quarantined` if a state cannot be read; and why a shard does not answer.
-    public func list(orderBy order: String, prefix: String = "", where condition: String = "", limit: Int)
-        async throws(Failure) -> [EntityList<E>.Item]
-    {
-        try await list(select: "", as: E.self, orderBy: order, prefix: prefix, where: condition, limit: limit).map {
-            EntityList<E>.Item(id: $0.id, revision: $0.revision, state: $0.state)
-        }
-    }
-
-    /// Like ``list(orderBy:prefix:where:limit:)``, but the shards' owners send only a part of each state.
-    public func list<Value: Decodable & Sendable>(
-        select: String, as type: Value.Type, orderBy order: String, prefix: String = "", where condition: String = "",
-        limit: Int
-    ) async throws(Failure) -> [SelectedList<Value>.Item] {
-        try ListParameter.order.require(order)
-        let query: ListQuery = [.prefix: prefix, .condition: condition, .select: select, .order: order]
+    public func list(
+        orderBy order: EntityExpression, tag: String? = nil, prefix: String = "",
+        matching condition: EntityExpression? = nil, limit: Int
+    ) async throws(Failure) -> [EntityList<E>.Item] {
+        let query = try ListQuery([.order: order, .condition: condition], tag: tag, prefix: prefix)
         return try await list(query, after: nil, limit: limit).items
     }
 
-    func list<Value: Decodable & Sendable>(_ query: ListQuery, after cursor: String?, limit: Int)
-        async throws(Failure) -> SelectedList<Value>
+    /// Like ``list(orderBy:tag:prefix:matching:limit:)``, but the shards' leaders send only a part of each state.
+    public func list<Value: Decodable & Sendable>(
+        select: EntityExpression, as type: Value.Type, orderBy order: EntityExpression, tag: String? = nil,
+        prefix: String = "", matching condition: EntityExpression? = nil, limit: Int
+    ) async throws(Failure) -> [EntityList<Value>.Item] {
+        let query = try ListQuery([.select: select, .order: order, .condition: condition], tag: tag, prefix: prefix)
+        return try await list(query, after: nil, limit: limit).items
+    }
+
+    /// All entities that match, fetched page by page as by ``list(tag:prefix:matching:limit:after:)``.
+    ///
+    /// ```swift
+    /// for try await account in accounts.all(matching: "NOT isClosed") { print(account.id) }
+    /// ```
+    public func all(tag: String? = nil, prefix: String = "", matching condition: EntityExpression? = nil)
+        -> some AsyncSequence<EntityList<E>.Item, any Error> & Sendable
+    {
+        PagedSequence(cursor: ListCursor.start.description) { cursor in
+            let page = try await list(tag: tag, prefix: prefix, matching: condition, limit: 1_024, after: cursor)
+            return (page.items, page.next)
+        }
+    }
+
+    /// Parts of the states of all entities that match; see ``list(select:as:tag:prefix:matching:limit:after:)``.
+    public func all<Value: Decodable & Sendable>(
+        select: EntityExpression, as type: Value.Type, tag: String? = nil, prefix: String = "",
+        matching condition: EntityExpression? = nil
+    ) -> some AsyncSequence<EntityList<Value>.Item, any Error> & Sendable {
+        PagedSequence(cursor: ListCursor.start.description) { cursor in
+            let page = try await list(
+                select: select, as: type, tag: tag, prefix: prefix, matching: condition, limit: 1_024, after: cursor)
+            return (page.items, page.next)
+        }
+    }
+
+    private func list<Value: Decodable & Sendable>(_ query: ListQuery, after cursor: String?, limit: Int)
+        async throws(Failure) -> EntityList<Value>
     {
         let type = Value.self
         let select = query[.select] ?? ""
         let questions = try await questions()
         let page = try await questions.list(query, after: cursor, limit: limit)
-        var items: [SelectedList<Value>.Item] = []
+        var items: [EntityList<Value>.Item] = []
         for entity in page.entities {
             if type == E.self, select.isEmpty, let json = entity.state {
                 let state = try await self[entity.id].state(
                     from: json.bytes, at: entity.revision, of: entity.stateVersion, forms: questions.forms)
-                items.append(SelectedList<Value>.Item(id: entity.id, revision: entity.revision, state: state as? Value))
+                items.append(EntityList<Value>.Item(id: entity.id, revision: entity.revision, state: state as? Value))
                 continue
             }
             do throws(JSONError) {
                 let state = try entity.state.map { (text) throws(JSONError) in
                     try JSON.decodeResult(type, from: text.bytes)
                 }
-                items.append(SelectedList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
+                items.append(EntityList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
             } catch {
                 let what = select.isEmpty ? "the state of" : "what `select` gives for"
                 throw Failure(.unreadableReply, "\(what) “\(entity.id)” is not a \(type): \(error)")
             }
         }
-        return SelectedList(items: items, next: page.next)
+        return EntityList(items: items, next: page.next)
     }
 
     func questions() async throws(Failure) -> KindQuestions {

@@ -64,22 +64,22 @@ struct LoadTable: Sendable {
 
     /// The loads whose first line has this hash.
     func loads(beginningWith head: String) async throws -> [Load] {
-        try await loads(where: "state->>'$.plan.content.head' = '\(head)'")
+        try await loads(matching: "state->>'$.plan.content.head' = \(head)")
     }
 
     /// The loads of any kind with a number of lines in this range.
     func loads(ofLines lines: Range<Int>) async throws -> [Load] {
-        try await loads(where: "state->>'$.plan.content.lines' BETWEEN \(lines.lowerBound) AND \(lines.upperBound - 1)")
+        try await loads(matching: "state->>'$.plan.content.lines' BETWEEN \(lines.lowerBound) AND \(lines.upperBound - 1)")
     }
 
     /// The loads of the same lines, without keys or with keys that were made.
     func loads(ofPlainID id: String) async throws -> [Load] {
-        try await loads(where: "id = '\(id)' OR state->>'$.plan.content.opening' GLOB '*/\(id)'")
+        try await loads(matching: "id = \(id) OR state->>'$.plan.content.opening' GLOB \("*/" + id)")
     }
 
     /// The loads that have made keys for one command.
     func loads(inSeries series: String) async throws -> [Load] {
-        try await loads(where: "state->>'$.plan.content.opening' GLOB '\(series)/*'")
+        try await loads(matching: "state->>'$.plan.content.opening' GLOB \(series + "/*")")
     }
 
     /// The oldest of a load and those that may share lines with it; nil if there are no others.
@@ -114,9 +114,9 @@ struct LoadTable: Sendable {
         return count
     }
 
-    private func loads(where condition: String) async throws -> [Load] {
+    private func loads(matching condition: EntityExpression) async throws -> [Load] {
         var found: [Load] = []
-        for try await item in records.all(where: condition) where !item.id.hasPrefix(Self.claimPrefix) {
+        for try await item in records.all(matching: condition) where !item.id.hasPrefix(Self.claimPrefix) {
             if let record = item.state { found.append((item.id, record)) }
         }
         return found

@@ -81,7 +81,7 @@ extension ConsumerTable {
     /// Adds their pauses and failing events to consumers.
     package func addingControls(to consumers: [ListedConsumer]) async throws(Failure) -> [ListedConsumer] {
         let stored = try await Self.states(
-            in: controls, where: "state->>'pause' IS NOT NULL OR json_array_length(state->'failures') > 0")
+            in: controls, matching: "state->>'pause' IS NOT NULL OR json_array_length(state->'failures') > 0")
         var consumers = consumers
         for (name, control) in stored {
             guard let index = consumers.firstIndex(where: { $0.name == name }) else { continue }

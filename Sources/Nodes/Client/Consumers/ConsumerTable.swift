@@ -123,19 +123,19 @@ package struct ConsumerTable: Sendable {
     }
 
     package func recorded() async throws(Failure) -> [ListedConsumer] {
-        try await Self.states(in: records, where: "state->>'feed' IS NOT NULL").compactMap {
+        try await Self.states(in: records, matching: "state->>'feed' IS NOT NULL").compactMap {
             ListedConsumer($0.name, $0.state)
         }
     }
 
-    static func states<E>(in entities: EntityCollection<E>, where condition: String) async throws(Failure) -> [(
-        name: String, state: E
-    )] {
+    static func states<E>(in entities: EntityCollection<E>, matching condition: EntityExpression)
+        async throws(Failure) -> [(name: String, state: E)]
+    {
         var found: [(name: String, state: E)] = []
         var next: String?
         do throws(Failure) {
             repeat {
-                let page = try await entities.list(where: condition, limit: 1_024, after: next)
+                let page = try await entities.list(matching: condition, limit: 1_024, after: next)
                 for item in page.items { if let state = item.state { found.append((item.id, state)) } }
                 next = page.next
             } while next != nil

@@ -19,7 +19,7 @@ struct Audit: Effect {
         var (cents, seats) = (0, 0)
         for try await wallet in try await node.entities(Wallet.self).all() { cents += wallet.state?.cents ?? 0 }
         for try await concert in try await node.entities(Concert.self).all() { seats += concert.state?.free.count ?? 0 }
-        for try await item in try await node.entities(Ticket.self).all(where: "state->>'seat' IS NOT NULL") {
+        for try await item in try await node.entities(Ticket.self).all(matching: "state->>'seat' IS NOT NULL") {
             seats += 1
             if let ticket = item.state, ticket.stage == .paid { cents += ticket.price }
         }
