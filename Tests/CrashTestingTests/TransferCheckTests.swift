@@ -49,13 +49,14 @@ import Testing
         #expect(found.contains { $0.contains(words) }, "\(found)")
     }
 
-    @Test func `the kinds that the nodes run have tags, unless an earlier release takes part`() {
+    @Test func `the kinds that the nodes run have tags, also during an upgrade`() {
         var settings = CrashTestSettings(seed: 1, folder: "")
         #expect(CounterLoad().taggedKinds(in: settings) == ["counter"])
         #expect(ShellLoad().taggedKinds(in: settings) == ["counter"])
         settings.nodeEnvironment["HOLDFAST_KINDS"] = "ledger,broken"
         #expect(ShellLoad().taggedKinds(in: settings) == ["ledger"])
         settings.earlierProgram = "earlier"
-        #expect(CounterLoad().taggedKinds(in: settings).isEmpty && ShellLoad().taggedKinds(in: settings).isEmpty)
+        #expect(CounterLoad().taggedKinds(in: settings) == ["counter"])
+        #expect(ShellLoad().taggedKinds(in: settings) == ["ledger"])
     }
 }

@@ -163,7 +163,7 @@ extension EndToEnd {
                     (["kinds", "activate", "counter", "1"], 0), (["kinds", "activate", "counter", "2"], 65),
                     (["kinds", "activate", "nothing", "1"], 66),
                     (["kinds", "activate", "counter", "new"], 64), (["entity", "rebuild", "counter", "a"], 66),
-                    (["entity", "remake", "nothing"], 66),
+                    (["entity", "rebuild", "nothing"], 66),
                     (["check", "--from", "nowhere"], 66), (["check", "--connect", node.address], 0),
                 ] as [([String], Int32)] {
                     let result = try await stage.run(arguments, at: arguments[0] == "check" ? nil : node)

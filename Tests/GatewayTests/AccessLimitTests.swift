@@ -64,7 +64,7 @@ import Testing
         "/v1/outbox/retry": .refused, "/v1/outbox/drop": .refused, "/v1/cluster/move": .refused,
         "/v1/cluster/remove": .refused, "/v1/cluster/log": .refused,
         "/v1/timers/release": .refused, "/v1/entity/timers": .refused, "/v1/cluster/finalize": .refused,
-        "/v1/cluster/erasures": .refused, "/v1/kinds/activate": .refused, "/v1/entity/remake": .refused,
+        "/v1/cluster/erasures": .refused, "/v1/kinds/activate": .refused,
         "/v1/entity/rebuild": .refused, "/v1/kinds/set": .refused, "/v1/atomic": .refused,
     ]
 

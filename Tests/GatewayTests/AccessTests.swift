@@ -52,7 +52,6 @@ import Testing
                 ("POST", "/v1/kinds/activate", #"{"kind": "counter", "version": 1}"#, .operate),
                 ("POST", "/v1/kinds/set", #"{"kind": "counter", "rememberKeysSeconds": 3600}"#, .operate),
                 ("POST", "/v1/entity/rebuild", #"{"kind": "counter", "id": "a"}"#, .operate),
-                ("POST", "/v1/entity/remake", #"{"kind": "counter", "id": "a"}"#, .operate),
                 ("POST", "/v1/entity/timers", #"{"kind": "counter", "id": "a"}"#, .operate),
                 ("POST", "/v1/cluster/erasures", "", .operate), ("POST", "/v1/cluster/finalize", "", .operate),
             ]

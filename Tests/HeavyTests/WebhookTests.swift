@@ -25,21 +25,6 @@ import Testing
         #expect(throws: EffectFailure.self) { try Webhook.payload(of: [Double.nan]) }
     }
 
-    @Test func `options give the body and the refusals of release 0_2`() throws {
-        let invoice = Invoice(
-            issued: Date(timeIntervalSinceReferenceDate: 60), amount: Decimal(string: "19.99")!, proof: Data([0, 255]))
-        #expect(
-            String(decoding: try Webhook.payload(of: invoice, .foundationJSON), as: UTF8.self)
-                == #"{"amount":19.99,"issued":60,"proof":"AP8=","share":0.5}"#)
-        let final = [200, 301, 400, 404, 408, 410, 422, 425, 429, 500, 503].filter { status in
-            do { try Webhook.check(status, retryAfter: "1", at: Self.now, .givesUpOnClientErrors) } catch {
-                if case .givenUp? = error as? EffectFailure { return true }
-            }
-            return false
-        }
-        #expect(final == [301, 400, 404, 410, 422])
-    }
-
     /// Sunday, 6 November 1994, 08:49:30 in Greenwich.
     private static let now = Date(timeIntervalSince1970: 784_111_770)
 

@@ -106,7 +106,7 @@ import Testing
         try #require(times.count == 4)
         for time in Set(times) {
             let until = Moment(WallTime(milliseconds: time))
-            try Backups.restore("\(folder)/backup", to: "\(folder)/\(time)", until: until)
+            try Backups.restore("\(folder)/backup", to: "\(folder)/\(time)", options: RestoreOptions(until: until))
             #expect(try balances(in: "\(time)/journal.db") == ["a \(times.count { $0 <= time })"])
         }
     }

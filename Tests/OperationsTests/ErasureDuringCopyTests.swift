@@ -116,7 +116,7 @@ import Testing
         await node.stop()
         #expect(try addsEntries(until: sent.last) && !addsEntries(until: arrived.last))
         #expect(try !addsEntries(until: WallTime(milliseconds: sent[0].milliseconds - 1)))
-        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/two", until: sent.last.map(Moment.init))
+        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions(until: sent.last.map(Moment.init)))
         let again = try await start("two")
         #expect(try await again.entities(Counter.self, shards: 1)["bob"].state().revision == UInt64(arrived.count))
         await again.stop()
@@ -129,9 +129,11 @@ import Testing
         await node.stop()
         let target = "\(folder)/two"
         let sawFolder = Mutex<Set<Bool>>([])
-        try Backups.restore("\(folder)/one/journal.db", to: target) { _, _ in
+        var options = RestoreOptions()
+        options.progress = { _, _ in
             sawFolder.withLock { _ = $0.insert(FileManager.default.fileExists(atPath: target)) }
         }
+        try Backups.restore("\(folder)/one/journal.db", to: target, options: options)
         #expect(sawFolder.withLock { $0 } == [false] && Paths.entries(in: folder).sorted() == ["one", "two"])
     }
 }

@@ -198,7 +198,7 @@ import Testing
         try await backUp(old, to: "backup")
         await old.node.stop()
 
-        try Backups.restore("\(folder)/backup", to: "\(folder)/new", shards: shards)
+        try Backups.restore("\(folder)/backup", to: "\(folder)/new", options: RestoreOptions(shards: shards))
         let new = try await start("new")
         for kind in try await new.node.clusterMap().kinds { #expect(kind.shards == shards[kind.name] ?? 2) }
         #expect(try await self.timers(new) == timers && timers.count == names.count)
@@ -403,7 +403,7 @@ import Testing
             (["cuonter": 4], .noSuchThing, "it has payer"), (["holdfast-load": 2], .usage, "the cluster's own"),
         ] {
             let failure = #expect(throws: OperationFailure.self) {
-                try Backups.restore("\(folder)/backup", to: "\(folder)/new", shards: shards)
+                try Backups.restore("\(folder)/backup", to: "\(folder)/new", options: RestoreOptions(shards: shards))
             }
             #expect(failure?.kind == kind && failure?.message.contains(text) == true, "\(failure?.message ?? "")")
             #expect(!FileManager.default.fileExists(atPath: "\(folder)/new"))

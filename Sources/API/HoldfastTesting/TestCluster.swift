@@ -29,20 +29,13 @@ public actor TestCluster {
     /// - Parameters:
     ///   - nodes: 1 to 9. With three or more, the cluster survives the loss of one.
     ///   - kinds: the kinds that the nodes run.
+    ///   - taggedKinds: the names of the kinds that get tags, so that they accept atomic requests.
     ///   - shards: the number of shards of each kind.
     ///   - effects: the handlers of the entities' effects.
     ///   - body: uses the cluster, which ends with it.
     /// - Throws: what `body` throws; `NodeError` or `Failure` if the cluster cannot be started.
     public static func run<Result: Sendable>(
-        nodes: Int = 3, kinds: [any Entity.Type], shards: Int = 4, effects: EffectHandlers = EffectHandlers(),
-        body: (TestCluster) async throws -> Result
-    ) async throws -> Result {
-        try await run(nodes: nodes, kinds: kinds, taggedKinds: [], shards: shards, effects: effects, body: body)
-    }
-
-    /// Runs a cluster in which the kinds with these names have tags, so that they accept atomic requests.
-    public static func run<Result: Sendable>(
-        nodes: Int = 3, kinds: [any Entity.Type], taggedKinds: Set<String>, shards: Int = 4,
+        nodes: Int = 3, kinds: [any Entity.Type], taggedKinds: Set<String> = [], shards: Int = 4,
         effects: EffectHandlers = EffectHandlers(),
         body: (TestCluster) async throws -> Result
     ) async throws -> Result {

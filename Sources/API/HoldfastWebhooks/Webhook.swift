@@ -26,30 +26,10 @@ public struct Webhook: Sendable {
     private let url: String
     private let key: [UInt8]?
     private let isKeyMalformed: Bool
-    private let options: Options
-
-    /// Departures from the defaults. With both, receivers that were written for release 0.2 need no change.
-    public struct Options: OptionSet, Hashable, Sendable {
-        /// One bit for each option.
-        public let rawValue: UInt8
-        /// The options with these bits.
-        public init(rawValue: UInt8) { self.rawValue = rawValue }
-
-        /// Foundation's `JSONEncoder` writes the body, with sorted keys: a `Date` is seconds since 2001, and a `Decimal`
-        /// is a number.
-        public static let foundationJSON = Options(rawValue: 1)
-        /// Every 3xx and 4xx answer but 408, 425 and 429 counts as 410 does.
-        public static let givesUpOnClientErrors = Options(rawValue: 2)
-    }
 
     /// - Parameter secret: `whsec_` and base64; nil to send requests unsigned.
-    public init(url: String, secret: String? = nil) { self.init(url: url, secret: secret, options: []) }
-
-    /// A webhook with other rules than the defaults.
-    /// - Parameter secret: `whsec_` and base64; nil to send requests unsigned.
-    public init(url: String, secret: String? = nil, options: Options) {
+    public init(url: String, secret: String? = nil) {
         self.url = url
-        self.options = options
         let text = secret.map { $0.hasPrefix("whsec_") ? String($0.dropFirst(6)) : $0 }
         key = text.flatMap { Data(base64Encoded: $0) }.map(Array.init)
         isKeyMalformed = secret != nil && key == nil
@@ -60,7 +40,7 @@ public struct Webhook: Sendable {
     public func post(_ body: some Encodable & Sendable, for run: EffectCall) async throws {
         // Retried, as the next start of the program may have the right secret.
         guard !isKeyMalformed else { throw MalformedSecret() }
-        let payload = try Self.payload(of: body, options)
+        let payload = try Self.payload(of: body)
         var request = HTTPClientRequest(url: url)
         request.method = .POST
         request.headers.add(name: "content-type", value: "application/json")
@@ -75,17 +55,11 @@ public struct Webhook: Sendable {
         }
         request.body = .bytes(ByteBuffer(bytes: payload))
         let response = try await Self.client.execute(request, timeout: .seconds(15))
-        try Self.check(
-            Int(response.status.code), retryAfter: response.headers.first(name: "retry-after"), at: Date(), options)
+        try Self.check(Int(response.status.code), retryAfter: response.headers.first(name: "retry-after"), at: Date())
     }
 
-    static func payload(of body: some Encodable, _ options: Options = []) throws(EffectFailure) -> [UInt8] {
-        do {
-            guard options.contains(.foundationJSON) else { return try JSON.encode(body) }
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            return Array(try encoder.encode(body))
-        } catch {
+    static func payload(of body: some Encodable) throws(EffectFailure) -> [UInt8] {
+        do { return try JSON.encode(body) } catch {
             throw .givenUp("the webhook's body has no JSON: \(error)")
         }
     }
@@ -96,12 +70,10 @@ public struct Webhook: Sendable {
         return "v1," + Data(code).base64EncodedString()
     }
 
-    static func check(_ status: Int, retryAfter: String?, at now: Date, _ options: Options = []) throws {
+    static func check(_ status: Int, retryAfter: String?, at now: Date) throws {
         switch status {
         case 200..<300: return
         case 410: throw EffectFailure.givenUp("the receiver responded with 410 Gone")
-        case ..<500 where options.contains(.givesUpOnClientErrors) && ![408, 425, 429].contains(status):
-            throw EffectFailure.givenUp("the receiver responded with \(status)")
         default:
             if let pause = retryAfter.flatMap({ Self.pause($0, at: now) }) { throw EffectFailure.later(pause) }
             throw WebhookRefusal(status: status)

@@ -2,12 +2,9 @@ public import Foundation
 public import HoldfastEntities
 internal import HoldfastPrimitives
 
-// Disfavored, so that an application's own conversions of the same names win.
-
 extension Moment {
     /// The millisecond that is nearest to `date`. Saturates at the ends of the range; a date that is not a number gives
     /// the largest moment.
-    @_disfavoredOverload
     public init(_ date: Date) {
         let milliseconds = (date.timeIntervalSince1970 * 1_000).rounded()
         self.init(milliseconds: Int64(exactly: milliseconds) ?? (milliseconds < 0 ? .min : .max))
@@ -23,7 +20,6 @@ extension Moment {
     /// differ between machines, so replicas could reach different states.
     /// - Parameter zone: as the tz database names it: `UTC`, `Europe/Berlin`.
     /// - Returns: nil if there is no such zone, or if the year is not between 0 and 9999.
-    @_disfavoredOverload
     public func day(in zone: String) -> String? {
         let seconds = CalendarTime.floored(milliseconds, by: 1_000).quotient
         guard CalendarTime.plainSeconds.contains(seconds), let offset = ZoneDatabase.machine.offset(of: zone) else {
@@ -37,6 +33,5 @@ extension Moment {
 
 extension Date {
     /// The same point in time: `Date(context.now)`.
-    @_disfavoredOverload
     public init(_ moment: Moment) { self.init(timeIntervalSince1970: TimeInterval(moment.milliseconds) / 1_000) }
 }

@@ -124,47 +124,18 @@ public enum Backups {
         }
     }
 
-    /// Creates the folder of a new node, which starts as a cluster of its own, from a backup.
-    ///
-    /// - Parameters:
-    ///   - folder: must not exist. After an error it does not exist either.
-    ///   - moment: later records are omitted; nil keeps all.
-    /// - Throws: `.refused` if the backup lacks shards, or begins after `moment`; `.journal` for a damaged one.
-    public static func restore(
-        _ path: String, to folder: String, until moment: Moment? = nil,
-        progress: @escaping OperationProgress = { _, _ in }
-    ) throws(OperationFailure) {
-        try restore(path, to: folder, until: moment, shards: [:], progress: progress)
-    }
-
-    /// Restores a backup, and gives kinds more shards. Programs that ask for the earlier number still start.
-    ///
-    /// - Parameters:
-    ///   - shards: the new numbers by kind, each a multiple of the backup's: `["counter": 40]`; empty for no change.
-    ///   - kinds: their states are made now. For other kinds the first start does that, with all entries in memory.
-    /// - Throws: also `.usage` for a number that is no multiple or too high, and `.noSuchThing` for an unknown kind.
-    public static func restore(
-        _ path: String, to folder: String, until moment: Moment? = nil, shards: [String: Int],
-        kinds: [any Entity.Type] = [], progress: @escaping OperationProgress = { _, _ in }
-    ) throws(OperationFailure) {
-        try requireNew(folder)
-        var options = RestoreOptions(until: moment)
-        options.shards = shards
-        options.kinds = kinds
-        options.progress = progress
-        options.checksStates = false
-        try restore(path, to: folder, options: options)
-    }
-
-    /// Creates the folder of a new node from a backup, with all options, and reports what it has restored.
+    /// Creates the folder of a new node from a backup, and reports what it has restored. The node starts as a cluster of
+    /// its own.
     ///
     /// `HoldfastArchive` adds the same for archives.
     /// - Parameters:
     ///   - path: the folder of a cluster's backup, or the file of a node's.
     ///   - folder: must be empty, or not exist. An error leaves it so.
+    ///   - options: the time to go back to, more shards, and the kinds whose states are checked against their events.
+    /// - Throws: `.refused` if the backup lacks shards, or begins after that time; `.journal` for a damaged one.
     @discardableResult
-    public static func restore(_ path: String, to folder: String, options: RestoreOptions) throws(OperationFailure)
-        -> RestoreReport
+    public static func restore(_ path: String, to folder: String, options: RestoreOptions = RestoreOptions())
+        throws(OperationFailure) -> RestoreReport
     {
         let target = try NewFolder(folder, for: "restore", onDraft: options.onDraft)
         do {
@@ -191,7 +162,7 @@ public enum Backups {
         let kept = Set(
             try reader.shardsToRestore().filter { $0.checkpointIndex > .zero }.map { ShardID($0.shard)?.kind })
         let verified = try source.verify(
-            replaying: kinds.filter { options.checksStates && kept.contains($0.name) },
+            replaying: kinds.filter { kept.contains($0.name) },
             progress: options.progress(of: .verifying))
         var restoration = try Restoration(
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) },

@@ -36,15 +36,17 @@ public struct RestoreOptions: Sendable {
     package var onDraft: @Sendable (String) -> Void = { _ in }
     /// Called before anything is copied, so that a user who sees what is left out can still stop.
     package var onPlan: @Sendable (RestoreReport) -> Void = { _ in }
-    /// False for the functions of release 0.4 and before, which restore states that differ from their events.
-    var checksStates = true
     /// For a journal that was made from an archive: until when it has the archive's erasures.
     package var erasuresCopiedUntil: WallTime?
     /// For such a journal: the kinds whose erasures it has no shards for.
     package var lostErasures: Set<String> = []
 
     /// Options that restore everything, or what was recorded up to a moment.
-    public init(until: Moment? = nil) { self.until = until }
+    public init(until: Moment? = nil, shards: [String: Int] = [:], kinds: [any Entity.Type] = []) {
+        self.until = until
+        self.shards = shards
+        self.kinds = kinds
+    }
 
     package func progress(of step: Step) -> OperationProgress {
         if let steps { return steps(step) }

@@ -46,21 +46,15 @@ public struct ConsumerService<E: Entity>: Service {
     private let splitWarning = FirstTime()
     var policy: ReaderState.Policy
 
-    /// Creates a service that acknowledges each change when the handler returns.
+    /// Creates a service.
     /// - Parameters:
     ///   - consumer: the result of `changes(as:from:types:shared:)`.
+    ///   - acknowledging: when it acknowledges changes; by default each one when the handler returns.
     ///   - logger: gets the errors after which the service tries again.
     ///   - handler: processes one change at a time.
     public init(
-        _ consumer: Consumer<E>, logger: Logger = Logger(label: "holdfast.consumer"),
-        handler: @escaping @Sendable (Change<E>) async throws -> Void
-    ) {
-        self.init(consumer, acknowledging: .eachChange, logger: logger, handler: handler)
-    }
-
-    /// Creates a service that acknowledges changes as `acknowledging` says.
-    public init(
-        _ consumer: Consumer<E>, acknowledging: Acknowledging, logger: Logger = Logger(label: "holdfast.consumer"),
+        _ consumer: Consumer<E>, acknowledging: Acknowledging = .eachChange,
+        logger: Logger = Logger(label: "holdfast.consumer"),
         handler: @escaping @Sendable (Change<E>) async throws -> Void
     ) {
         self.consumer = consumer.readingAll

@@ -25,13 +25,9 @@ extension HTTPOperation {
         HTTPOperation(
             .post, "/v1/entity/rebuild", id: "rebuildEntity",
             "Rebuild the state of one entity, or of all entities of a kind, by replaying their events",
-            role: .operate, body: rebuildBody, handler: rebuild),
-        HTTPOperation(
-            .post, "/v1/entity/remake", id: "remakeEntity", "Deprecated: the former path of /v1/entity/rebuild",
-            role: .operate, body: rebuildBody, handler: rebuild),
+            role: .operate, body: .required(.record(["kind": .name], optional: ["id": .nullable(.entityID)])),
+            handler: rebuild),
     ]
-
-    private static let rebuildBody: Body = .required(.record(["kind": .name], optional: ["id": .nullable(.entityID)]))
 }
 
 private func listKinds(_ request: APIRequest) async throws -> Answer {

@@ -51,8 +51,7 @@ enum FieldMeanings {
             "kind": kind,
             "rememberKeysSeconds": "How many seconds to remember each idempotency key.",
         ],
-        "rebuildEntity": rebuild,
-        "remakeEntity": rebuild,
+        "rebuildEntity": ["kind": kind, "id": "The entity's ID. Omit it to rebuild all entities of the kind."],
         "move": [
             "shard": "The shard's name, such as `counter/7`.",
             "node": "The number of the node that should lead the shard, or `null` to let the cluster choose.",
@@ -134,7 +133,6 @@ enum FieldMeanings {
     private static let handler = "The effect handler's name, as `GET /v1/effects` shows it."
     private static let readModel = "The read model's name, as `GET /v1/projections` shows it."
     private static let revision = "The revision of the entity that was read. Each event increases it by one."
-    private static let rebuild = ["kind": kind, "id": "The entity's ID. Omit it to rebuild all entities of the kind."]
     private static let query: KeyValuePairs<String, String> = ["reply": "The query's result.", "revision": revision]
     private static let feed: KeyValuePairs<String, String> = [
         "events": """

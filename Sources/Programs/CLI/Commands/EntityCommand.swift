@@ -255,8 +255,7 @@ struct EntityRebuild: AsyncParsableCommand {
             The rebuild runs on every node. Use it when states are wrong but their events are right. If an entity \
             was quarantined because of its stored state, the rebuild also ends that quarantine. Events are not \
             changed. An entity whose events are trimmed keeps its state.
-            """,
-        aliases: ["remake"])
+            """)
 
     @Argument(help: "The entity's kind, such as `counter`.")
     var kind: String
