@@ -92,9 +92,9 @@ import Testing
         #expect(result.code == 0 && result.output == "import_ True\n", "\(result.output)")
     }
 
-    @Test func `a type that releases have named differently has both names`() {
-        #expect(client.source(in: .python).contains("\nTimeoutError = TimeoutError_\n"))
-        #expect(client.source(in: .typescript).contains("\nexport { TimeoutError_ as TimeoutError };\n"))
+    @Test func `a type keeps the name of a built-in that the clients qualify`() {
+        #expect(client.source(in: .python).contains("\nclass TimeoutError("))
+        #expect(client.source(in: .typescript).contains("\nexport class TimeoutError "))
     }
 
     @Test(.needs("mypy")) func `a Python client with difficult names passes strict type checks`() throws {

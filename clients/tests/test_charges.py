@@ -284,7 +284,7 @@ def test_a_refund_may_overlap_the_order_of_an_older_client(clients: Clients, url
         ledgers = Ledgers(url, is_atomic=False)
         order = ledgers.open(ORDER)
         order.release()
-        # Release 0.6.0 has the same names, without the suffix.
+        # Release 0.6 has stored the same names, without the suffix.
         name = order.name.partition(".")[0]
         amounts = list(zip(ledgers.each[:2], (-100, 100), strict=True))
         ledgers.client.batch(ledger.prepare.reserve({"hold": name, "by": by}) for ledger, by in amounts)

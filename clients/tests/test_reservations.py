@@ -125,14 +125,14 @@ def test_a_change_after_a_failed_block_is_logged_and_hides_no_error(caplog: pyte
 
 
 @pytest.mark.parametrize(
-    ("lookup", "result", "more"),
-    [(results("malformed"), None, []), (DOWN, "NotCommitted 503 no-majority", ["release a"])],
-    ids=["a node of 0.5", "an outage"],
+    ("lookup", "result"),
+    [(results("malformed"), "HoldfastError 400 malformed"), (DOWN, "NotCommitted 503 no-majority")],
+    ids=["a rejection", "an outage"],
 )
-def test_a_key_that_cannot_be_looked_up(clients: Clients, lookup: Answer, result: str | None, more: list[str]) -> None:
+def test_a_key_that_cannot_be_looked_up(clients: Clients, lookup: Answer, result: str) -> None:
     def test(driver: Driver) -> None:
         found, seen = perform(driver, [ok, lookup, ok], [reserve("a", key="call")])
-        assert (found, [each.summary for each in seen]) == ([result], ["reserve a", "look up a", *more])
+        assert (found, [each.summary for each in seen]) == ([result], ["reserve a", "look up a", "release a"])
 
     clients.each(test)
 
@@ -147,12 +147,11 @@ def outcomes(*found: str) -> Answer:
     ("lookup", "first", "second", "state"),
     [
         (outcomes("accepted"), None, None, "duplicate"),
-        (results("malformed"), None, None, "duplicate"),
         (outcomes("unused"), "NotCommitted 409 request-id-conflict", None, "settled"),
         (DOWN, "NotCommitted 503 no-majority", None, "settled"),
         (outcomes("refused"), *["HoldfastError 409 request-id-conflict"] * 2, "failed"),
     ],
-    ids=["it has paid", "a node of 0.5", "it was lost", "an outage", "it was refused"],
+    ids=["it has paid", "it was lost", "an outage", "it was refused"],
 )
 def test_another_settlement_under_the_key_counts_only_once_it_is_accepted(
     clients: Clients, lookup: Answer, first: str | None, second: str | None, state: str
@@ -219,13 +218,13 @@ def test_javascript_logs_a_reservation_that_is_open_when_its_client_closes() -> 
     assert line.endswith("on forgotten is left in the state open: its client is being closed")
 
 
-def test_a_pickled_reservation_has_only_the_slots_of_release_0_6_unless_it_needs_more() -> None:
+def test_a_pickled_reservation_can_be_settled_and_keeps_its_fences() -> None:
     script = mocks.Script([ok])
     with mocks.running(["mock"], script) as [url], Client(url) as own:
         held = own.open_reservation({"a": {"by": -1}})
-        pickled = pickle.dumps(held)
-        assert b"_to_fence" not in pickled
-        pickle.loads(pickled).settle()
+        # The previous release left an empty list out.
+        del held._to_fence
+        pickle.loads(pickle.dumps(held)).settle()
         held._to_fence = ["b"]
         assert pickle.loads(pickle.dumps(held))._to_fence == ["b"]
     assert script.seen[-1].summary == "settle a"
@@ -339,16 +338,6 @@ def reserved_on_both(exchange: mocks.Exchange) -> None:
 
 def no_holds(exchange: mocks.Exchange) -> None:
     exchange.send(200, {"reply": {"holds": []}})
-
-
-def test_an_older_node_is_asked_for_its_open_holds(clients: Clients) -> None:
-    def test(driver: Driver) -> None:
-        answers = [reserved_on_both, error(404, "unknown-query"), no_holds, outcomes("unused", "unused")]
-        found, seen = perform(driver, answers, [reserve("a", "b", key="call")])
-        assert found == [None]
-        assert [each.summary.split()[0] for each in seen] == ["reserve", "attempts", "holds", "look"]
-
-    clients.each(test)
 
 
 @pytest.mark.parametrize(("oldest", "result"), [(701, None), (702, "HoldfastError 409 request-id-conflict")])

@@ -31,7 +31,6 @@ struct PythonSource {
             ]
             lines.append("        return Kind(self, \(Words.quoted(kind.name)), \(kind.type))")
         }
-        lines += client.aliases.flatMap { ["", "", "\($0) = \($0)_"] }
         return lines.joined(separator: "\n") + "\n"
     }
 

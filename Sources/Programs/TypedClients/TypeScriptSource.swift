@@ -33,7 +33,7 @@ struct TypeScriptSource {
         }
         lines.append(clientMethods(&names))
         if client.hasLedgers { lines.append(reservationMethods(&names)) }
-        lines += ["}"] + client.aliases.map { "export { \($0)_ as \($0) };" }
+        lines.append("}")
         return lines.joined(separator: "\n") + "\n"
     }
 

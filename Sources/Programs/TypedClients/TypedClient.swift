@@ -63,8 +63,7 @@ package struct TypedClient {
     package init(program: String, kinds: [any Entity.Type]) {
         self.program = program
         hasLedgers = kinds.contains { $0 == Ledger.self }
-        let reserved = Self.reservedTypes.union(Self.typesWithTwoNames)
-        var types = TypeCatalog(reserved: reserved.union(hasLedgers ? Self.reservationTypes : []))
+        var types = TypeCatalog(reserved: Self.reservedTypes.union(hasLedgers ? Self.reservationTypes : []))
         self.kinds = kinds.map { Self.kind($0, &types) }
         declarations = types.declarations
     }
@@ -129,15 +128,4 @@ package struct TypedClient {
         "LookupError", "None", "NotRequired", "OSError", "Sequence", "True", "TypeVar", "TypedDict", "Unpack",
         "ValueError",
     ]
-
-    /// Release 0.4.0 printed types under these names, and 0.5.0 with an underscore. So they get both.
-    private static let typesWithTwoNames: Set<String> = [
-        "BaseException", "Coroutine", "NotImplementedError", "RuntimeError", "StopIteration", "TimeoutError",
-    ]
-
-    /// The second names of this program's types; each stands for the same name with an underscore.
-    var aliases: [String] {
-        let types = kinds.map(\.type) + declarations.map(\.name)
-        return Self.typesWithTwoNames.filter { types.contains($0 + "_") }.sorted()
-    }
 }

@@ -31,9 +31,7 @@ export class _AtomicReservation extends LedgerReservation {
   }
 
   private _paymentCheck(): _PaymentCheck | undefined {
-    // A browser would not send the request to a node of release 0.7, which does not list the header as allowed.
-    const isBrowser = "document" in globalThis || "importScripts" in globalThis;
-    return this._key() === undefined || isBrowser ? undefined : { settlementKey: this._settlementKey() };
+    return this._key() === undefined ? undefined : { settlementKey: this._settlementKey() };
   }
 
   protected override async _holdUnlessPaid(): Promise<boolean> {
@@ -58,7 +56,7 @@ export class _AtomicReservation extends LedgerReservation {
     throw new NotCommitted(0, { code: "timed-out", message: ranOut });
   }
 
-  /** Follows the node's decision. There is none from release 0.7, nor about a settlement that it has stored. */
+  /** Follows the node's decision. There is none if a lookup has failed, or a stored reply names no call. */
   private async _showsPaid(payment: _PaymentOutcome | undefined): Promise<boolean> {
     const key = this._key();
     if (!payment || key === undefined) return this._isPaid();

@@ -14,7 +14,7 @@ import {
 import { type _AtomicOptions, type _AtomicRequests, type _AtomicResults, performAtomic } from "./atomic.js";
 import { performBatch } from "./batches.js";
 import { newCommand } from "./commands.js";
-import { HoldfastError } from "./errors.js";
+import type { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
 import type {
   _BatchOptions,
@@ -234,14 +234,9 @@ export class Entity<State> {
     checkOptions(options, ["signal"]);
     const path = `/v1/timers/${this._kind}/${encodeURIComponent(this._id)}`;
     const request = { method: "GET", path, member: "timers", isQuick: true, signal: options.signal };
-    const { timers } = await this._caller.perform<{ timers: { name?: string; dueInMilliseconds?: number }[] }>(request);
+    const { timers } = await this._caller.perform<{ timers: { name?: string; dueInMilliseconds: number }[] }>(request);
     const expiry = timers.find((timer) => timer.name === "expiry");
-    if (!expiry) return null;
-    if (expiry.dueInMilliseconds === undefined) {
-      const message = "the node does not say when the counter resets; nodes do so from release 0.11 on";
-      throw new HoldfastError(200, { message });
-    }
-    return Math.ceil(Number(expiry.dueInMilliseconds) / 1_000);
+    return expiry ? Math.ceil(Number(expiry.dueInMilliseconds) / 1_000) : null;
   }
 
   protected async _erase(options: SendOptions, surplus: unknown[]): Promise<Erased> {

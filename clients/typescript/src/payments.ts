@@ -4,11 +4,10 @@
 // the same ledgers in different orders, and different calls may share a key and some of their ledgers.
 //
 // A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
-// digest of the key and the ledgers, as in release 0.6.0, whose names end after RANDOM. FIRST is the position of the
-// ledger that will store the key, or `all` for an atomic reservation. SHAPE is a digest of the ledgers and their signs.
+// digest of the key and the ledgers. FIRST is the position of the ledger that will store the key, or `all` for an atomic
+// reservation. SHAPE is a digest of the ledgers and their signs. Names that release 0.6 has stored end after RANDOM.
 // A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 
-import { warnOnce } from "./arguments.js";
 import { performAtomic } from "./atomic.js";
 import { performBatch } from "./batches.js";
 import { HoldfastError, NotCommitted } from "./errors.js";
@@ -158,17 +157,11 @@ export class _Payment {
 
   /** Includes expired holds, because their attempts can still settle. */
   private async attemptsOn(id: string): Promise<LedgerAttemptsReply["holds"]> {
-    const read = (path: string) => readLedger<LedgerAttemptsReply>(this.caller, id, path, "reply");
-    const page = await read(`/attempts?prefix=${this.group}`).catch((error: unknown) => {
-      if (!(error instanceof HoldfastError && error.status === 404)) throw error;
-      // A node older than 0.7.0 can list only the open holds.
-      return read(`/holds?after=${this.group}`);
-    });
-    return page.holds.filter(({ hold }) => hold.startsWith(this.group));
+    return (await readLedger<LedgerAttemptsReply>(this.caller, id, `/attempts?prefix=${this.group}`, "reply")).holds;
   }
 
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
-  async isMade(first: string, ifUnknown = false): Promise<boolean> {
+  async isMade(first: string): Promise<boolean> {
     const ids = [...this.estimates.keys()];
     const results = await lookUp(this.caller, ids, `settle:${this.key}`);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
@@ -182,14 +175,9 @@ export class _Payment {
       this.usedByOtherCalls.add(id);
     }
     if (firstOutcome === "refused" || isInDoubt) throw keyUsedUp(this.key, first);
-    if (outcomes.includes("malformed")) {
-      warnOnce("a node of release 0.5", "cannot tell before the work whether a call is paid: upgrade it");
-    }
-    const error = results.find(
-      (each) => each instanceof HoldfastError && !["malformed", ...keyIsUsed].includes(each.code),
-    );
+    const error = results.find((each) => each instanceof HoldfastError && !keyIsUsed.includes(each.code));
     if (error) throw error;
-    return ifUnknown && outcomes.includes("malformed");
+    return false;
   }
 
   private estimate(id: string): number {

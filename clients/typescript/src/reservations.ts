@@ -476,7 +476,7 @@ export class LedgerReservation {
   }
 
   protected async _isPaid(ifUnknown = false): Promise<boolean> {
-    return this._payment()?.isMade(this._firstLedger(), ifUnknown) ?? ifUnknown;
+    return this._payment()?.isMade(this._firstLedger()) ?? ifUnknown;
   }
 
   private _releaseIn(id: string): number | undefined {

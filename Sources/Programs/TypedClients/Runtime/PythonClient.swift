@@ -927,10 +927,6 @@ class _Caller:
         self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        """Pickles of release 0.5.0 lack these."""
-        self._has_default_timeout = False
-        self._connections_max = _default_connections(len(state["_nodes"]))
-        self._refusing_since = collections.OrderedDict()
         vars(self).update(state)
         # Its times were those of another machine's clock.
         self._progress = _Progress()
@@ -1252,12 +1248,8 @@ class _EntityRequests:
         """A node measures them, because the caller's clock may differ from the shard's."""
         path = f"/v1/timers/{self.kind}/{quote(self.id, safe='')}"
         for timer in (await self._caller._perform(_Request("GET", path, "timers", is_quick=True)))["timers"]:
-            if timer.get("name") != "expiry":
-                continue
-            if "dueInMilliseconds" not in timer:
-                message = "the node does not say when the counter resets; nodes do so from release 0.11 on"
-                raise HoldfastError(200, {"message": message})
-            return int(timer["dueInMilliseconds"]) / 1000
+            if timer.get("name") == "expiry":
+                return int(timer["dueInMilliseconds"]) / 1000
         return None
 
     async def ttl(self) -> int | None:

@@ -128,8 +128,8 @@ async def _find_settlement(caller: _Caller, id: str, matches: Callable[[Any], bo
 # the same ledgers in different orders, and different calls may share a key and some of their ledgers.
 #
 # A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
-# digest of the key and the ledgers, as in release 0.6.0, whose names end after RANDOM. FIRST is the position of the
-# ledger that will store the key, or `all` for an atomic reservation. SHAPE is a digest of the ledgers and their signs.
+# digest of the key and the ledgers. FIRST is the position of the ledger that will store the key, or `all` for an atomic
+# reservation. SHAPE is a digest of the ledgers and their signs. Names that release 0.6 has stored end after RANDOM.
 # A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 
 _KEY_IS_USED = ("accepted", "request-id-conflict", "erased")
@@ -269,16 +269,10 @@ class _Payment:
 
     async def _attempts_on(self, id: str) -> list[Any]:
         """Includes expired holds, because their attempts can still settle."""
-        try:
-            page = await _read_ledger(self._caller, id, f"/attempts?prefix={self._group}", "reply")
-        except HoldfastError as error:
-            if error.status != 404:
-                raise
-            # A node older than 0.7.0 can list only the open holds.
-            page = await _read_ledger(self._caller, id, f"/holds?after={self._group}", "reply")
-        return [each for each in page["holds"] if each["hold"].startswith(self._group)]
+        page = await _read_ledger(self._caller, id, f"/attempts?prefix={self._group}", "reply")
+        return list(page["holds"])
 
-    async def is_made(self, first: str, if_unknown: bool = False) -> bool:
+    async def is_made(self, first: str) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
         results = await _look_up(self._caller, list(self._estimates), f"settle:{self._key}")
         codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
@@ -294,12 +288,10 @@ class _Payment:
                 self._used_by_other_calls.add(id)
         if outcomes[first] == "refused" or is_in_doubt:
             raise _key_used_up(self._key, first)
-        if "malformed" in codes:
-            _log.warning("a node of release 0.5 cannot tell before the work whether a call is paid: upgrade it")
         for each in results:
-            if isinstance(each, HoldfastError) and each.code not in ("malformed", *_KEY_IS_USED):
+            if isinstance(each, HoldfastError) and each.code not in _KEY_IS_USED:
                 raise each
-        return if_unknown and "malformed" in codes
+        return False
 
     def _compare(self, id: str, hold: str, estimate: int) -> bool:
         """Whether a hold on this ledger has this call's shape. Remembers if it shares the group with other signs."""
@@ -464,11 +456,7 @@ class LedgerReservation:
     def __getstate__(self) -> object:
         """Any of the copies may end it, so none knows that it was dropped."""
         self._is_copied = True
-        state: Any = super().__getstate__()
-        # Release 0.6.0 lacks this slot, and could not load the copy.
-        if not state[1].get("_to_fence"):
-            state[1].pop("_to_fence", None)
-        return state
+        return super().__getstate__()
 
     def __del__(self) -> None:
         # The member is missing if the arguments were refused.
@@ -697,7 +685,7 @@ class LedgerReservation:
 
     async def _is_paid(self, if_unknown: bool = False) -> bool:
         payment = self._payment()
-        return await payment.is_made(self._first_ledger(), if_unknown) if payment else if_unknown
+        return await payment.is_made(self._first_ledger()) if payment else if_unknown
 
     async def _reserve_on_all(self, key: str) -> dict[str, Any]:
         """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
@@ -749,7 +737,7 @@ class LedgerReservation:
         return self._failure
 
     async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
-        # A pickled reservation may lack the attribute.
+        # A reservation that release 0.11 has pickled may lack the attribute.
         others = [id for id in getattr(self, "_to_fence", []) if id != self._first_ledger()]
         if others and (payment := self._payment()):
             await _fence(self._caller, others, f"settle:{self._key}", payment)
@@ -900,7 +888,7 @@ class _AtomicReservation(LedgerReservation):
         raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
 
     async def _shows_paid(self, payment: dict[str, str] | None) -> bool:
-        """Follows the node's decision. There is none from release 0.7, nor about a settlement that it has stored."""
+        """Follows the node's decision. There is none if a lookup has failed, or a stored reply names no call."""
         if not payment or not self._key:
             return await self._is_paid()
         if payment["outcome"] == "other-call":

@@ -98,8 +98,8 @@ async function findSettlement(
 // the same ledgers in different orders, and different calls may share a key and some of their ledgers.
 //
 // A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
-// digest of the key and the ledgers, as in release 0.6.0, whose names end after RANDOM. FIRST is the position of the
-// ledger that will store the key, or `all` for an atomic reservation. SHAPE is a digest of the ledgers and their signs.
+// digest of the key and the ledgers. FIRST is the position of the ledger that will store the key, or `all` for an atomic
+// reservation. SHAPE is a digest of the ledgers and their signs. Names that release 0.6 has stored end after RANDOM.
 // A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 
 const keyIsUsed: unknown[] = ["accepted", "request-id-conflict", "erased"];
@@ -243,17 +243,11 @@ class _Payment {
 
   /** Includes expired holds, because their attempts can still settle. */
   private async attemptsOn(id: string): Promise<LedgerAttemptsReply["holds"]> {
-    const read = (path: string) => readLedger<LedgerAttemptsReply>(this.caller, id, path, "reply");
-    const page = await read(`/attempts?prefix=${this.group}`).catch((error: unknown) => {
-      if (!(error instanceof HoldfastError && error.status === 404)) throw error;
-      // A node older than 0.7.0 can list only the open holds.
-      return read(`/holds?after=${this.group}`);
-    });
-    return page.holds.filter(({ hold }) => hold.startsWith(this.group));
+    return (await readLedger<LedgerAttemptsReply>(this.caller, id, `/attempts?prefix=${this.group}`, "reply")).holds;
   }
 
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
-  async isMade(first: string, ifUnknown = false): Promise<boolean> {
+  async isMade(first: string): Promise<boolean> {
     const ids = [...this.estimates.keys()];
     const results = await lookUp(this.caller, ids, `settle:${this.key}`);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
@@ -267,14 +261,9 @@ class _Payment {
       this.usedByOtherCalls.add(id);
     }
     if (firstOutcome === "refused" || isInDoubt) throw keyUsedUp(this.key, first);
-    if (outcomes.includes("malformed")) {
-      warnOnce("a node of release 0.5", "cannot tell before the work whether a call is paid: upgrade it");
-    }
-    const error = results.find(
-      (each) => each instanceof HoldfastError && !["malformed", ...keyIsUsed].includes(each.code),
-    );
+    const error = results.find((each) => each instanceof HoldfastError && !keyIsUsed.includes(each.code));
     if (error) throw error;
-    return ifUnknown && outcomes.includes("malformed");
+    return false;
   }
 
   private estimate(id: string): number {
@@ -811,7 +800,7 @@ export class LedgerReservation {
   }
 
   protected async _isPaid(ifUnknown = false): Promise<boolean> {
-    return this._payment()?.isMade(this._firstLedger(), ifUnknown) ?? ifUnknown;
+    return this._payment()?.isMade(this._firstLedger()) ?? ifUnknown;
   }
 
   private _releaseIn(id: string): number | undefined {
@@ -977,9 +966,7 @@ class _AtomicReservation extends LedgerReservation {
   }
 
   private _paymentCheck(): _PaymentCheck | undefined {
-    // A browser would not send the request to a node of release 0.7, which does not list the header as allowed.
-    const isBrowser = "document" in globalThis || "importScripts" in globalThis;
-    return this._key() === undefined || isBrowser ? undefined : { settlementKey: this._settlementKey() };
+    return this._key() === undefined ? undefined : { settlementKey: this._settlementKey() };
   }
 
   protected override async _holdUnlessPaid(): Promise<boolean> {
@@ -1004,7 +991,7 @@ class _AtomicReservation extends LedgerReservation {
     throw new NotCommitted(0, { code: "timed-out", message: ranOut });
   }
 
-  /** Follows the node's decision. There is none from release 0.7, nor about a settlement that it has stored. */
+  /** Follows the node's decision. There is none if a lookup has failed, or a stored reply names no call. */
   private async _showsPaid(payment: _PaymentOutcome | undefined): Promise<boolean> {
     const key = this._key();
     if (!payment || key === undefined) return this._isPaid();

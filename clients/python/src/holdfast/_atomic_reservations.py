@@ -56,7 +56,7 @@ class _AtomicReservation(LedgerReservation):
         raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
 
     async def _shows_paid(self, payment: dict[str, str] | None) -> bool:
-        """Follows the node's decision. There is none from release 0.7, nor about a settlement that it has stored."""
+        """Follows the node's decision. There is none if a lookup has failed, or a stored reply names no call."""
         if not payment or not self._key:
             return await self._is_paid()
         if payment["outcome"] == "other-call":

@@ -4,8 +4,8 @@ A settlement goes to the call's first ledger, which stores the key and forwards 
 the same ledgers in different orders, and different calls may share a key and some of their ledgers.
 
 A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
-digest of the key and the ledgers, as in release 0.6.0, whose names end after RANDOM. FIRST is the position of the
-ledger that will store the key, or `all` for an atomic reservation. SHAPE is a digest of the ledgers and their signs.
+digest of the key and the ledgers. FIRST is the position of the ledger that will store the key, or `all` for an atomic
+reservation. SHAPE is a digest of the ledgers and their signs. Names that release 0.6 has stored end after RANDOM.
 A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 """
 
@@ -14,7 +14,7 @@ from __future__ import annotations
 import operator
 from typing import Any
 
-from ._arguments import _encoded, _log
+from ._arguments import _encoded
 from ._atomic import _atomic_request
 from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted
@@ -160,16 +160,10 @@ class _Payment:
 
     async def _attempts_on(self, id: str) -> list[Any]:
         """Includes expired holds, because their attempts can still settle."""
-        try:
-            page = await _read_ledger(self._caller, id, f"/attempts?prefix={self._group}", "reply")
-        except HoldfastError as error:
-            if error.status != 404:
-                raise
-            # A node older than 0.7.0 can list only the open holds.
-            page = await _read_ledger(self._caller, id, f"/holds?after={self._group}", "reply")
-        return [each for each in page["holds"] if each["hold"].startswith(self._group)]
+        page = await _read_ledger(self._caller, id, f"/attempts?prefix={self._group}", "reply")
+        return list(page["holds"])
 
-    async def is_made(self, first: str, if_unknown: bool = False) -> bool:
+    async def is_made(self, first: str) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
         results = await _look_up(self._caller, list(self._estimates), f"settle:{self._key}")
         codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
@@ -185,12 +179,10 @@ class _Payment:
                 self._used_by_other_calls.add(id)
         if outcomes[first] == "refused" or is_in_doubt:
             raise _key_used_up(self._key, first)
-        if "malformed" in codes:
-            _log.warning("a node of release 0.5 cannot tell before the work whether a call is paid: upgrade it")
         for each in results:
-            if isinstance(each, HoldfastError) and each.code not in ("malformed", *_KEY_IS_USED):
+            if isinstance(each, HoldfastError) and each.code not in _KEY_IS_USED:
                 raise each
-        return if_unknown and "malformed" in codes
+        return False
 
     def _compare(self, id: str, hold: str, estimate: int) -> bool:
         """Whether a hold on this ledger has this call's shape. Remembers if it shares the group with other signs."""

@@ -6,22 +6,10 @@ from collections.abc import Iterator
 from typing import Any, Literal
 
 from ._arguments import _OMITTED, _counter_body, _increment, _optional_body
-
-# Pickles of release 0.5.0 look here for the names that are imported with `as`.
-from ._attempts import _Command as _Command
-from ._attempts import _Node as _Node
 from ._entities import Entity, Kind
-from ._errors import HoldfastError as HoldfastError
-from ._errors import NotCommitted as NotCommitted
-from ._errors import OutcomeUnknown as OutcomeUnknown
-from ._errors import Refused as Refused
 from ._opening import _open_reservation, _reserve
-from ._requests import _EntityRequests as _EntityRequests
 from ._requests import _Preparer
-from ._requests import _receipt as _receipt
-from ._requests import _reply as _reply
 from ._results import Erased, Prepared, Receipt, Recorded
-from ._results import Snapshot as Snapshot
 from ._schemas import (
     CounterAdd,
     CounterEvent,
@@ -56,7 +44,6 @@ from ._schemas import (
     LedgerUndeliveredReply,
 )
 from ._transport import Cluster
-from ._transport import _Pool as _Pool
 
 
 class _CounterPreparer(_Preparer):

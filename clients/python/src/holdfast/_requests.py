@@ -12,7 +12,6 @@ from urllib.parse import quote
 
 from ._arguments import _encoded, _require_optional, _search
 from ._attempts import _Command, _Request
-from ._errors import HoldfastError
 from ._results import Erased, Prepared, Receipt, Snapshot
 from ._retries import _Caller
 
@@ -101,12 +100,8 @@ class _EntityRequests:
         """A node measures them, because the caller's clock may differ from the shard's."""
         path = f"/v1/timers/{self.kind}/{quote(self.id, safe='')}"
         for timer in (await self._caller._perform(_Request("GET", path, "timers", is_quick=True)))["timers"]:
-            if timer.get("name") != "expiry":
-                continue
-            if "dueInMilliseconds" not in timer:
-                message = "the node does not say when the counter resets; nodes do so from release 0.11 on"
-                raise HoldfastError(200, {"message": message})
-            return int(timer["dueInMilliseconds"]) / 1000
+            if timer.get("name") == "expiry":
+                return int(timer["dueInMilliseconds"]) / 1000
         return None
 
     async def ttl(self) -> int | None:

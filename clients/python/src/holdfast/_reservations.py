@@ -123,11 +123,7 @@ class LedgerReservation:
     def __getstate__(self) -> object:
         """Any of the copies may end it, so none knows that it was dropped."""
         self._is_copied = True
-        state: Any = super().__getstate__()
-        # Release 0.6.0 lacks this slot, and could not load the copy.
-        if not state[1].get("_to_fence"):
-            state[1].pop("_to_fence", None)
-        return state
+        return super().__getstate__()
 
     def __del__(self) -> None:
         # The member is missing if the arguments were refused.
@@ -356,7 +352,7 @@ class LedgerReservation:
 
     async def _is_paid(self, if_unknown: bool = False) -> bool:
         payment = self._payment()
-        return await payment.is_made(self._first_ledger(), if_unknown) if payment else if_unknown
+        return await payment.is_made(self._first_ledger()) if payment else if_unknown
 
     async def _reserve_on_all(self, key: str) -> dict[str, Any]:
         """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
@@ -408,7 +404,7 @@ class LedgerReservation:
         return self._failure
 
     async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
-        # A pickled reservation may lack the attribute.
+        # A reservation that release 0.11 has pickled may lack the attribute.
         others = [id for id in getattr(self, "_to_fence", []) if id != self._first_ledger()]
         if others and (payment := self._payment()):
             await _fence(self._caller, others, f"settle:{self._key}", payment)

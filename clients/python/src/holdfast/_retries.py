@@ -241,10 +241,6 @@ class _Caller:
         self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        """Pickles of release 0.5.0 lack these."""
-        self._has_default_timeout = False
-        self._connections_max = _default_connections(len(state["_nodes"]))
-        self._refusing_since = collections.OrderedDict()
         vars(self).update(state)
         # Its times were those of another machine's clock.
         self._progress = _Progress()
