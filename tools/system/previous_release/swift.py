@@ -167,6 +167,13 @@ class Examples:
         (self.output / "libraries").write_text("\n".join(libraries))
         program = self.output / modules[0]
         objects = [self.output / f"{module}.o" for module in modules]
-        options = ["-use-ld=lld", "-lstdc++", "-Xlinker", "--gc-sections", "-Xlinker", f"--defsym=main={modules[0]}_main"]
+        options = [
+            "-use-ld=lld",
+            "-lstdc++",
+            "-Xlinker",
+            "--gc-sections",
+            "-Xlinker",
+            f"--defsym=main={modules[0]}_main",
+        ]
         subprocess.run(["swiftc", "-o", program, *options, *objects, f"@{self.output}/libraries"], check=True)
         return program
