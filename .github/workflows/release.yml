@@ -1,4 +1,4 @@
-# A tag such as v0.4.0, which `tools/release --cut` makes, is built, tried in an empty Debian, and published.
+# A tag such as v1.2.0, which `tools/release --cut` makes, is built, tried in an empty Debian, and published.
 # No test runs this file, only the scripts that it calls.
 name: release
 

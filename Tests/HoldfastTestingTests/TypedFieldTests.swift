@@ -251,7 +251,7 @@ extension Invoice {
                 ("stage = 'listed'", "bc"), ("stage != 'listed'", "ad"), ("stage IN ('draft', 'sold')", "ad"),
                 ("'all' = 'all' OR stage = 'all'", "abcd"), ("stage = lower('LISTED')", "bc"),
                 ("token = 'ab000000-0000-0000-0000-000000000000'", "b"), ("isPaid = 'true'", "c"),
-                // These were right in release 0.7.
+                // These need no types to be right.
                 ("CAST(total AS REAL) > 50", "cd"), ("total = '25'", "b"), ("total LIKE '12%'", "d"),
                 ("total * 2 > 100", "cd"), ("discount != ''", "cd"), ("ifnull(discount, 'n/a') = 'n/a'", "ab"),
                 ("due >= '2026-03' AND due < '2026-04'", "abcd"), ("due LIKE '2026-03-01T1%'", "bcd"),

@@ -113,7 +113,7 @@ import Testing
         #expect(log.entries.map { "\($0.message)".contains("cannot receive") } == [true])
     }
 
-    @Test func `only a position inside a command has a form that release 0.10 cannot read`() async throws {
+    @Test func `only a position inside a command has the second form`() async throws {
         let logs = MadeUpLogs(entries: [[1, 2]])
         let positions = try await logs.counters.changes().prefix(3).reduce(into: []) { $0.append($1.position!) }
         #expect(positions.map { Base64URL.decode($0.description)?.first } == [1, 2, 1])

@@ -109,7 +109,7 @@ def apply(image: str, strategy: str = "OnDelete") -> None:
 
 def try_rollouts() -> None:
     kubelet = Kubelet()
-    print("== a RollingUpdate, as in release 0.3, stops a second pod")
+    print("== a RollingUpdate stops a second pod")
     apply("first", "RollingUpdate")
     kubelet.settle()
     kubelet.settle("holdfast-0")

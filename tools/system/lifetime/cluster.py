@@ -100,7 +100,7 @@ class Cluster:
         self.is_upgraded = not settings.begins_with_earlier_release
         # Whether the counters and ledgers have tags.
         self.has_tags = settings.begins_with_tags
-        # The last entry of each shard that a node lacked at the end of the upgrade.
+        # The last entry of each shard that a node may lack, although retention would leave it.
         self.omitted_by_earlier: dict[str, int] = {}
         # It strikes the operator's next command.
         self.interruption: Interruption | None = None
@@ -285,10 +285,6 @@ class Cluster:
         if retain is None:
             return dict.fromkeys(ends, 0)
         return {shard: max(last - retain, self.omitted_by_earlier.get(shard, 0)) for shard, last in ends.items()}
-
-    def note_omissions(self) -> None:
-        """Release 0.3 sends a checkpoint without the retained entries. Call it when no node runs that release."""
-        self.note_beginnings(self.nodes)
 
     def note_beginnings(self, nodes: list[Node]) -> None:
         """These nodes' logs may be shorter than retention would leave them."""

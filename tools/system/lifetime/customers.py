@@ -124,8 +124,7 @@ class Customers:
 
     def erase(self, entity: Entity, *, insists: bool) -> bool:
         """Returns whether the answer says that nothing is left."""
-        # Earlier releases ignore the key.
-        sent, key = time.monotonic(), self.new_key() if self.cluster.is_upgraded else None
+        sent, key = time.monotonic(), self.new_key()
         answer = self._until_certain("DELETE", path_of(entity), None, key, insists)
         if answer.status == 200:
             self.note_erasure(entity, answer.body, sent, key)

@@ -20,9 +20,9 @@ Action = Callable[[], object]
 
 
 def twins(life: Life, kind: str, name: str) -> list[Entity]:
-    """Two ids that Unicode calls equal. Earlier releases confuse them."""
+    """Two ids that Unicode calls equal."""
     forms = [unicodedata.normalize("NFC", f"{name}-josé"), unicodedata.normalize("NFD", f"{name}-josé")]
-    return [Entity(kind, form) for form in forms[: 2 if life.cluster.is_upgraded else 1]]
+    return [Entity(kind, form) for form in forms]
 
 
 def regulars(life: Life) -> list[Entity]:

@@ -55,7 +55,7 @@ extension EntityTester {
             forms.commands?.add(E.self)
             if forms.responses == nil { forms.responses = RecordedResponses() }
             forms.responses?.add(E.self)
-            // Recording such a file has always passed without real examples.
+            // Such a file has no real examples yet, and recording it must not fail for that.
             if isOfEarlierRelease,
                 forms.commands?.gap(E.self, path: path) != nil || forms.responses?.gap(E.self, path: path) != nil
             {

@@ -147,9 +147,6 @@ def go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_pa
     cluster.await_ready(node)
     archive.begin(life)
     life.is_paused = life.are_receipts_held = was_paused
-    # Release 0.10 says so, as it cannot give a restored node its name.
-    if "--name" in text:
-        node.is_named = False
     cluster.operate("timers release")
     for entity in left:
         if entity.kind == "account" or not life.are_receipts_held:

@@ -110,17 +110,8 @@ def upgrade_holdfast(life: Life) -> None:
         restart(life, nodes[0], newer)
     life.crowd.end()
     claims.settle(life)
-    life.cluster.note_omissions()
     if life.cluster.archive:
         archive.note_trimmed(life, life.cluster.archive)
     life.cluster.operate("cluster finalize")
     life.cluster.is_upgraded = True
-    _erase_orders_again(life)
     archive.begin(life)
-
-
-def _erase_orders_again(life: Life) -> None:
-    """As CHANGELOG.md advises: release 0.3 can log an entity's timer, and so its id, after the erasure."""
-    for entity in list(life.model.erasures):
-        if entity.kind == "order" and not life.model.may_be_named(entity):
-            life.customers.erase(entity, insists=True)
