@@ -160,7 +160,7 @@ struct ArchivedNode {
         let logger = Logger(label: "archiver") { _ in SwiftLogNoOpLogHandler() }
         let timed = WatchedCluster(node: node) { [node, clocks] request in
             guard case .cluster(.status) = request, var status = try? await node.status() else { return nil }
-            status.time? += Int64(clocks.ahead.withLock { $0.cluster } / .milliseconds(1))
+            status.time += Int64(clocks.ahead.withLock { $0.cluster } / .milliseconds(1))
             return .json(status)
         }
         return Archiver(of: cluster ?? timed, to: store ?? FolderStore(path), settings: settings, logger: logger) {

@@ -12,13 +12,17 @@ import Testing
 @Suite(.queued) struct ClusterOverviewTests {
     private func report(_ shards: String) throws -> ClusterOverview {
         let json = """
-            {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "members": [
-              {"node": 1, "name": "node-1", "address": "127.0.0.1:7400", "status": "up", "isReachable": true, "owned": 1, "replicas": 1},
+            {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "problems": [], "programs": [],
+             "format": 9, "silenceMax": 0, "time": 0, "members": [
+              {"node": 1, "name": "node-1", "address": "127.0.0.1:7400", "status": "up", "isReachable": true, "owned": 1, "replicas": 1,
+               "details": {}},
               {"node": 2, "name": "node-2", "address": "127.0.0.1:7401", "status": "up", "isReachable": false, "owned": 0, "replicas": 1,
                "details": {"zone": "b", "preferred": true}}
             ], "shards": \(shards)}
             """
-        return ClusterOverview(try JSON.decode(ClusterStatus.self, from: Array(json.utf8)))
+        var status = try JSON.decode(ClusterStatus.self, from: Array(json.utf8))
+        status.problems = status.diagnosis
+        return ClusterOverview(status)
     }
 
     @Test func `a member's details are encoded beside its other fields`() throws {
@@ -65,7 +69,7 @@ import Testing
         #expect(summary.contains { $0.hasPrefix("copies       only 1") })
     }
 
-    @Test func `problems are derived from the status that an older coordinator sends`() throws {
+    @Test func `each problem is shown with its advice`() throws {
         let report = try report("[]")
         #expect(report.summary.contains("members      2, 1 up"))
         #expect(

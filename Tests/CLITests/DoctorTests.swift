@@ -188,13 +188,13 @@ import Testing
     /// Three nodes, each shard on all of them.
     private func status(_ change: (inout ClusterStatus) -> Void = { _ in }) throws -> ClusterStatus {
         let members = (1...3).map {
-            #"{"node": \#($0), "name": "n\#($0)", "address": "a:\#($0)", "status": "up", "isReachable": true, "owned": 1, "replicas": 2, "clockAhead": 0, "isDiskImpaired": false, "format": \#(FormatVersion.newest)}"#
+            #"{"node": \#($0), "name": "n\#($0)", "address": "a:\#($0)", "status": "up", "isReachable": true, "owned": 1, "replicas": 2, "clockAhead": 0, "isDiskImpaired": false, "details": {}, "format": \#(FormatVersion.newest)}"#
         }
         let shards = ["directory", "counter/0", "counter/1"].enumerated().map {
             #"{"shard": "\#($1)", "group": \#($0), "owner": 1, "term": 1, "voters": [1, 2, 3], "learners": [], "wanted": [1, 2, 3], "copies": 3, "commit": 5, "behind": []}"#
         }
         let json = """
-            {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "problems": [], "format": \(FormatVersion.newest), "members": [\(members.joined(separator: ","))], "shards": [\(shards.joined(separator: ","))]}
+            {"cluster": "00000000-0000-0000-0000-000000000001", "coordinator": 1, "problems": [], "programs": [], "silenceMax": 0, "time": 0, "format": \(FormatVersion.newest), "members": [\(members.joined(separator: ","))], "shards": [\(shards.joined(separator: ","))]}
             """
         var status = try JSON.decode(ClusterStatus.self, from: Array(json.utf8))
         change(&status)
@@ -309,18 +309,5 @@ import Testing
         #expect(try problems(cluster { $0.problems = parked }) == [.outbox])
         let cutOff = ClusterChecks(status: .failure(Failure(.unavailable, "no answer")), problems: parked)
         #expect(problems(cutOff.findings) == [.cluster, .outbox])
-    }
-
-    @Test func `checks are left out if an older coordinator lacks their data`() throws {
-        let findings = try cluster {
-            $0.format = nil
-            $0.problems = nil
-            for member in $0.members.indices {
-                ($0.members[member].clockAhead, $0.members[member].isDiskImpaired, $0.members[member].format) = (
-                    nil, nil, nil
-                )
-            }
-        }
-        #expect(findings.map(\.check) == [.members, .shards])
     }
 }

@@ -110,13 +110,12 @@ import Testing
         #expect(read.request == .cluster(.directory(Array(json.utf8))))
     }
 
-    @Test func `a list with parameters has a zero byte in its condition`() throws {
+    @Test func `the mark of a list with parameters is ignored`() throws {
         var selection = EntitySelection([.select: "total > /**/'20' "], limit: 1)
-        selection.needsTypes = true
         let sent = request(.read(.entities(selection)))
+        selection.condition = "\0:"
         var writer = ByteWriter()
-        writer.write(sent)
-        #expect(writer.bytes.firstRange(of: Self.short("\0:")) != nil)
+        writer.write(request(.read(.entities(selection))))
         var reader = ByteReader(writer.bytes)
         #expect(try reader.readRequest() == sent)
     }

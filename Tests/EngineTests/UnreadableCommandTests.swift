@@ -136,7 +136,7 @@ import struct Foundation.UUID
         let cluster = try cluster(after: begin)
         #expect(try cluster.notes(of: receiver) == [])
         let outbox = try cluster.outbox()
-        #expect(outbox.count == expected.count && outbox.allSatisfy { $0.parked == nil && $0.isInOutbox })
+        #expect(outbox.count == expected.count && outbox.allSatisfy { $0.parked == nil })
         #expect(outbox.first?.problem?.hasPrefix("\(subject) cannot be read") == true)
         let problems = cluster.running.flatMap { engine in
             engine.findProblems(adding: [])

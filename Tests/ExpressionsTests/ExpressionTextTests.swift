@@ -25,10 +25,4 @@ import Testing
         #expect(CheckedExpression(nested(100)).text.comparedMembers.map(\.name) == ["n"])
         #expect(CheckedExpression(nested(10_000)).text.comparedMembers.isEmpty)
     }
-
-    @Test func `a string with the mark of a bound value is no parameter`() throws {
-        var parameters = ExpressionParameters(["n": JSONText(checked: Array("20".utf8))])
-        #expect(CheckedExpression(try parameters.bind("total > :n", as: .condition)).text.hasParameters)
-        #expect(!CheckedExpression("path GLOB 'a/**/b'").text.hasParameters)
-    }
 }

@@ -251,7 +251,7 @@ import Testing
         try put(valid)
         try await GatewayStage.runNodeAlone { node in
             @Sendable func message() async throws -> String? {
-                try await node.status().problems?.first { $0.name == "tokens-unusable" }?.message
+                try await node.status().problems.first { $0.name == "tokens-unusable" }?.message
             }
             try await GatewayStage.serve(node) {
                 $0.tokensFile = file

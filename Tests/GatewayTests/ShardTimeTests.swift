@@ -18,7 +18,7 @@ import Testing
                 let response = await node.perform(request, timeout: hangLimit)
                 guard case .document(let json) = response, var status = try? JSON.decode(ShardCode.self, from: json)
                 else { return response }
-                status.time?.clocks = Moment(milliseconds: 1_000_000_000_000)
+                status.time.clocks = Moment(milliseconds: 1_000_000_000_000)
                 return .document(try! JSON.encode(status))
             }
             try await GatewayStage.run(backend, body)

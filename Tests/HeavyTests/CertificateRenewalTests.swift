@@ -33,7 +33,7 @@ import Testing
             text.map { text in messages.contains { $0.contains(text) } } ?? messages.isEmpty
         }
         let messages = try await eventually(every: .milliseconds(50)) {
-            (try await node.status().problems ?? []).filter { $0.name == name }.map(\.message)
+            try await node.status().problems.filter { $0.name == name }.map(\.message)
         } until: {
             isWanted($0)
         }

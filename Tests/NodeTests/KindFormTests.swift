@@ -95,7 +95,7 @@ struct KindFormTests {
                 number, isChanged[number] ? Counting.self : Basket.self, seeds: [nodes[(number + 1) % 3].address])
             let counts = isChanged.count { $0 } >= 2
             try await expectSoon(isChanged.map { $0 != counts }) {
-                try await nodes[0].status().programs?.map {
+                try await nodes[0].status().programs.map {
                     $0.kinds.contains { $0.problem?.contains("state.additions") ?? false }
                 }
             }

@@ -45,7 +45,7 @@ struct StatusTests {
         {
             try await Task.sleep(for: .milliseconds(50))
         }
-        let problems = try #require(await one.status().problems)
+        let problems = try await one.status().problems
         #expect(problems.map(\.name) == ["no-majority", "node-unreachable"])
         #expect(
             problems.first?.message
@@ -57,12 +57,12 @@ struct StatusTests {
         await one.stop()
     }
 
-    private func settledStatus(silence: Int64?, owner: UInt32 = 1) throws -> ClusterStatus {
+    private func settledStatus(silence: Int64) throws -> ClusterStatus {
         let member = Member(
             id: NodeID(1), name: "a", address: try NodeAddress("a:1"), file: .zero, startCounter: 1, process: .zero,
             status: .up)
         let shard = ClusterStatus.ShardState(
-            shard: "directory", group: .directory, owner: NodeID(owner), voters: [member.id], learners: [],
+            shard: "directory", group: .directory, owner: member.id, voters: [member.id], learners: [],
             wanted: [member.id], copies: 1, behind: [])
         var status = ClusterStatus(
             cluster: .zero, coordinator: member.id,
@@ -88,22 +88,18 @@ struct StatusTests {
         status.members.append(ClusterStatus.MemberState(lost, isReachable: false, owned: 0, replicas: 0))
         var watch = SettlingWatch(members: 1)
         #expect(watch.judge(status, askedAfter: .zero) == nil)
-        #expect(watch.judge(status, askedAfter: .seconds(3)) == 1)
-        status.shards[0].voters.append(lost.id)
+        // The leaders must stay the same for three seconds.
+        status.shards[0].owner = NodeID(3)
+        #expect(watch.judge(status, askedAfter: .seconds(2)) == nil)
         #expect(watch.judge(status, askedAfter: .seconds(4)) == nil)
+        #expect(watch.judge(status, askedAfter: .seconds(5)) == 1)
+        status.shards[0].voters.append(lost.id)
+        #expect(watch.judge(status, askedAfter: .seconds(6)) == nil)
         #expect(watch.reason == "node 2 does not respond")
     }
 
-    @Test func `an older coordinator must show the same owners for three seconds`() throws {
-        var watch = SettlingWatch(members: 1)
-        #expect(watch.judge(try settledStatus(silence: nil), askedAfter: .zero) == nil)
-        #expect(watch.judge(try settledStatus(silence: nil, owner: 2), askedAfter: .seconds(2)) == nil)
-        #expect(watch.judge(try settledStatus(silence: nil, owner: 2), askedAfter: .seconds(4)) == nil)
-        #expect(watch.judge(try settledStatus(silence: nil, owner: 2), askedAfter: .seconds(5)) == 1)
-    }
-
     @Test func `the newer nodes say which ones are older than they are`() throws {
-        var status = try settledStatus(silence: nil)
+        var status = try settledStatus(silence: 0)
         status.members[0].format = FormatVersion.oldest
         #expect(status.olderNodes == "node 1 and perhaps others")
         status.problems = [Problem(.versionsDiffer, nodes: [NodeID(1), NodeID(3)], "")]

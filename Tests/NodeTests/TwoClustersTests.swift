@@ -47,7 +47,7 @@ final class TwoClustersTests: Sendable {
     private func waitForReport(on node: Node, of other: Node) async throws {
         let (own, theirs) = try await (node.clusterMap().cluster, other.clusterMap().cluster)
         let problem = try await eventually(every: .milliseconds(50)) {
-            try await node.clusterMap().problems?.first { $0.type == .twoClusters }
+            try await node.clusterMap().problems.first { $0.type == .twoClusters }
         } until: {
             $0 != nil
         }
@@ -89,7 +89,7 @@ final class TwoClustersTests: Sendable {
         }
         #expect(try await reportsNextYear().map { $0.contains("whose start at \(address(1))") } == [true])
         try await wait("the report") {
-            try await survivor.clusterMap().problems?.contains { $0.type == .twoClusters } == true
+            try await survivor.clusterMap().problems.contains { $0.type == .twoClusters }
         }
         let emptied = try await start(configuration("emptied", at: 1, seeds: [0, 1]))
         #expect(try await reportsNextYear().isEmpty)

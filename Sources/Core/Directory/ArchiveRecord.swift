@@ -29,10 +29,3 @@ package struct ArchiverIdentity: Hashable, Codable, Sendable {
         self.location = location
     }
 }
-
-extension DirectoryRefusal {
-    /// Nodes of release 0.3 would trim entries that are not archived.
-    package static let archiveNeedsFormat = DirectoryRefusal(
-        .formatHoldout,
-        "the cluster can be archived once all nodes are upgraded and `holdfast cluster finalize` has run")
-}

@@ -35,12 +35,6 @@ package enum OperatorLogRequest: Codable, Sendable {
     case listActs
 }
 
-extension DirectoryRefusal {
-    package static let actsNotRecorded = DirectoryRefusal(
-        .formatHoldout,
-        "the cluster records operators' acts once all nodes are upgraded and `holdfast cluster finalize` has run")
-}
-
 extension DirectoryState {
     package static let actsMax = 1_000
     private static let actFieldBytesMax = 160

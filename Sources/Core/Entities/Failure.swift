@@ -102,14 +102,6 @@ extension Failure.Code {
 }
 
 extension Failure {
-    /// Refuses what nodes of older releases would misread or ignore, while the cluster's format floor still allows them.
-    /// - Parameter feature: the subject of a sentence, as in "loading a file".
-    package static func needsFinalize(_ feature: String) -> Failure {
-        Failure(
-            Code("format-holdout"),
-            "\(feature) is not possible while the cluster allows nodes of an older release; nothing happened. Upgrade "
-                + "every node, run `holdfast cluster finalize`, and try again")
-    }
 
     package static func notTagged(_ kind: String) -> Failure {
         Failure(

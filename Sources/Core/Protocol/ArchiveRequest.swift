@@ -12,7 +12,7 @@ package enum ArchiveRequest: Codable, Sendable {
     /// The cluster has no archive any more. Changes nothing while an archiver runs.
     case stopArchive(archive: UniqueID)
     case archivePositions(groups: [GroupID])
-    /// Asks the archiver for a round. It lapses unless it is repeated until the round is done. From wire version 6 on.
+    /// Asks the archiver for a round. It lapses unless it is repeated until the round is done.
     case requestRound(request: RoundRequest, groups: [GroupID])
 
     /// A lease that is not renewed for this long goes to the next archiver that asks.
@@ -48,11 +48,11 @@ package struct ArchiveProgress: Codable, Sendable {
     package var positions: [ArchivePosition]?
     /// Why the archive is not up to date; nil after a complete round.
     package var error: String?
-    /// What is wrong with the stored objects; nil until the archiver has looked, and from release 0.4.
+    /// What is wrong with the stored objects; nil until the archiver has looked.
     package var problems: [Problem]?
     /// A restore has every command that was answered before this time, in milliseconds since 1970; nil likewise.
     package var restorable: Int64?
-    /// The requests for which a round has stored everything; nil before wire version 6.
+    /// The requests for which a round has stored everything.
     package var doneRequests: [UniqueID]?
 
     package init(lease: UInt64, positions: [ArchivePosition]? = nil, error: String? = nil) {
@@ -80,8 +80,8 @@ package struct ArchiveAnswer: Codable, Sendable {
     package var record: ArchiveRecord
     /// Those that were asked for, as far as this coordinator has been told them.
     package var positions: [ArchivePosition]
-    /// Those that wait for a round. This and the following are nil before wire version 6.
-    package var openRequests: [RoundRequest]?
+    /// Those that wait for a round.
+    package var openRequests: [RoundRequest] = []
     /// As last reported in `ArchiveProgress`.
     package var restorable: Int64?
     /// Why the archive is not up to date, if so.

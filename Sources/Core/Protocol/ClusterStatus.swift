@@ -13,16 +13,16 @@ public struct ClusterMap: Codable, Sendable {
     public var kinds: [KindRecord]
     /// The owner of group `n + 1`; 0 if unknown.
     public var owners: [UInt32]
-    /// Handlers whose effects an operator has paused; nil from an older program.
-    public var pausedEffects: [String]?
+    /// Handlers whose effects an operator has paused.
+    public var pausedEffects: [String]
     /// The nodes that recoveries have given up; nil before the first.
     package var lineage: [NodeID]?
-    /// As the answering node knows them, also without a coordinator; nil from an older program.
-    package var problems: [Problem]?
+    /// As the answering node knows them, also without a coordinator.
+    package var problems: [Problem]
 
     package init(
         cluster: UniqueID, node: NodeID, directoryIndex: UInt64, members: [Member], kinds: [KindRecord],
-        owners: [UInt32], pausedEffects: [String]? = nil, lineage: [NodeID]? = nil, problems: [Problem]? = nil
+        owners: [UInt32], pausedEffects: [String] = [], lineage: [NodeID]? = nil, problems: [Problem] = []
     ) {
         self.cluster = cluster
         self.node = node
@@ -43,24 +43,21 @@ public struct ClusterStatus: Codable, Sendable {
     public var coordinator: NodeID
     public var members: [MemberState]
     public var shards: [ShardState]
-    /// What each reachable member runs; nil from an older coordinator.
-    public var programs: [RunningKinds]?
+    /// What each reachable member runs.
+    public var programs: [RunningKinds]
     /// Timers that were due before this, in milliseconds since 1970, wait for an operator; nil if none do.
     public var timersHeldBefore: Int64?
-    /// The format that every member can read, and that the cluster writes (`FormatVersion`); nil from an older
-    /// coordinator.
-    public var format: UInt32?
-    /// Nil from an older coordinator.
-    package var problems: [Problem]?
+    /// The format that every member can read, and that the cluster writes.
+    public var format: UInt32
+    package var problems: [Problem]
     /// See `DirectoryState.zoneWarning`.
     package var zoneWarning: String?
     /// What the coordinator still waits for or plans, although members and shards look complete.
     package var nextChange: String?
-    /// The longest time since a member's last message, in milliseconds. Nil from an older coordinator, which also
-    /// sends no `nextChange`.
-    package var silenceMax: Int64?
-    /// The coordinator's wall clock, in milliseconds since 1970; nil from release 0.4.
-    package var time: Int64?
+    /// The longest time since a member's last message, in milliseconds.
+    package var silenceMax: Int64 = 0
+    /// The coordinator's wall clock, in milliseconds since 1970.
+    package var time: Int64 = 0
 
     public struct MemberState: Codable, Sendable {
         public var node: NodeID
@@ -77,11 +74,10 @@ public struct ClusterStatus: Codable, Sendable {
         public var isDiskImpaired: Bool?
         /// The newest format that its program can read; nil if unknown.
         public var format: UInt32?
-        /// Nil from an older coordinator.
-        package var details: Details?
+        package var details: Details
 
         /// Further fields of a member, which `GET /v1/cluster` and `cluster status --json` show under these names. Each
-        /// is optional, as an older coordinator does not send it.
+        /// is optional, so that a coordinator of the previous release need not send a new one.
         package struct Details: Codable, Sendable {
             package var zone: String?
             /// Whether that is the preferred zone.
@@ -116,7 +112,7 @@ public struct ClusterStatus: Codable, Sendable {
         public var commit: LogIndex?
         /// How many entries each member was behind at the owner's last report.
         public var behind: [Lag]
-        /// The owner that an operator chose; nil also from an older coordinator.
+        /// The owner that an operator chose.
         package var pinned: NodeID?
 
         package init(
@@ -172,8 +168,8 @@ public struct ClusterStatus: Codable, Sendable {
 
     package init(
         cluster: UniqueID, coordinator: NodeID, members: [MemberState], shards: [ShardState],
-        programs: [RunningKinds]? = nil, timersHeldBefore: Int64? = nil, format: UInt32? = nil,
-        problems: [Problem]? = nil
+        programs: [RunningKinds] = [], timersHeldBefore: Int64? = nil, format: UInt32 = FormatVersion.oldest,
+        problems: [Problem] = []
     ) {
         self.cluster = cluster
         self.coordinator = coordinator

@@ -18,13 +18,13 @@ extension ClusterStatus {
     package var olderNodes: String? {
         guard (members.first(where: { $0.node == coordinator })?.format ?? 0) < FormatVersion.newest else { return nil }
         // Only the newer nodes can tell.
-        let reported = problems?.first { $0.type == .versionsDiffer && $0.subject.isEmpty }?.nodes ?? []
+        let reported = problems.first { $0.type == .versionsDiffer && $0.subject.isEmpty }?.nodes ?? []
         return reported.contains(coordinator) ? Problem.list(nodes: reported) : "node \(coordinator) and perhaps others"
     }
 
     /// Whether a node is known not to run a kind. It is unknown until the node has connected and reported its kinds.
     package func isLacking(_ kind: String, on node: NodeID) -> Bool {
-        guard let kinds = programs?.first(where: { $0.node == node })?.kinds else { return false }
+        guard let kinds = programs.first(where: { $0.node == node })?.kinds else { return false }
         return !kinds.isEmpty && !kinds.contains { $0.kind == kind }
     }
 
@@ -121,7 +121,7 @@ extension ClusterStatus {
         }
         let reachable = reachable
         var versions: [String: [NodeID: UInt32]] = [:]
-        for program in programs ?? [] where reachable.contains(program.node) {
+        for program in programs where reachable.contains(program.node) {
             for kind in program.kinds where !StableName.isReserved(kind.kind) {
                 versions[kind.kind, default: [:]][program.node] = kind.version
             }

@@ -102,9 +102,6 @@ public struct EntitySelection: Hashable, Sendable {
     package var select = ""
     /// Only ids with this tag; empty for all. Release 0.7 and older ones refuse it.
     package var tag: [UInt8] = []
-    /// Whether the leader must compare fields by their types. Release 0.7 and older ones refuse it.
-    package var needsTypes = false
-    /// Anything but `.states` needs wire version 4, `.groups` version 5, and `.idsWithoutEvents` version 6.
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
     package var stateMembers: [String]?

@@ -232,12 +232,6 @@ public struct RequestFailure: Error, Hashable, Sendable {
     package var cannotCommit = false
     fileprivate var replay = ReplayFlag()
 
-    @available(*, deprecated, renamed: "sessionEpoch")
-    public var place: Int64? {
-        get { sessionEpoch }
-        set { sessionEpoch = newValue }
-    }
-
     public init(_ outcome: Outcome, _ failure: Failure) {
         self.outcome = outcome
         self.failure = failure

@@ -9,15 +9,13 @@ public struct ShardCode: Codable, Hashable, Sendable {
     /// The version in the owner's program.
     public var running: UInt32
     public var quarantined: [Quarantined]
-    /// The effects that the owner's program has handlers for; nil from an older program.
-    public var effects: [String]?
+    /// The effects that the owner's program has handlers for.
+    public var effects: [String]
     /// Timers that were due before a restore and wait for an operator; nil if there are none.
     public var heldTimers: SuspendedTimers?
-    /// Nil from an older program.
-    package var keys: ShardKeys?
-    /// Nil from a leader of release 0.6 or earlier.
-    package var time: ShardTime?
-    /// The schema of the serving code. Nil from a leader of release 0.6 or earlier.
+    package var keys: ShardKeys
+    package var time: ShardTime
+    /// The schema of the serving code; nil until the shard has recorded one.
     package var form: KindForm?
 
     public struct Quarantined: Codable, Hashable, Sendable {
@@ -31,8 +29,8 @@ public struct ShardCode: Codable, Hashable, Sendable {
     }
 
     package init(
-        version: UInt32, owner: NodeID, running: UInt32, quarantined: [Quarantined], effects: [String]? = nil,
-        heldTimers: SuspendedTimers? = nil
+        version: UInt32, owner: NodeID, running: UInt32, quarantined: [Quarantined], effects: [String],
+        heldTimers: SuspendedTimers?, keys: ShardKeys, time: ShardTime, form: KindForm?
     ) {
         self.version = version
         self.owner = owner
@@ -40,6 +38,9 @@ public struct ShardCode: Codable, Hashable, Sendable {
         self.quarantined = quarantined
         self.effects = effects
         self.heldTimers = heldTimers
+        self.keys = keys
+        self.time = time
+        self.form = form
     }
 }
 
@@ -120,9 +121,6 @@ public struct ShardWork: Codable, Hashable, Sendable {
 
     /// Whether it is an effect of this handler.
     public func isEffect(of handler: String) -> Bool { type == "effect" && name == handler }
-
-    /// Whether the outbox lists it: a timer only if it is failing, or waits for an operator.
-    public var isInOutbox: Bool { type != "timer" || parked != nil || problem != nil }
 
     /// The most items in one answer.
     public static let pageMax = 1_024

@@ -22,9 +22,6 @@ package struct KeyWindowChange: Hashable, Sendable {
     /// Whether a longer window that was set before stays.
     package var keepsLonger: Bool
 
-    /// For `Failure.needsFinalize`: older nodes would forget keys earlier.
-    package static let feature = "setting how long keys are remembered"
-
     /// - Throws: `.malformed` outside of `Limits.keyWindowSeconds`.
     package init(seconds: Int64, keepsLonger: Bool) throws(Failure) {
         guard Limits.keyWindowSeconds.contains(seconds) else {

@@ -116,9 +116,8 @@ extension ByteWriter {
     private mutating func write(_ selection: EntitySelection) {
         writeShort(selection.after)
         writeShort(selection.prefix)
-        // The tag, or the demand for types, follows a zero byte in the condition's field.
-        let suffix = selection.tag.isEmpty && selection.needsTypes ? [UInt8(ascii: ":")] : selection.tag
-        writeShort(Array(selection.condition.utf8) + (suffix.isEmpty ? [] : [0] + suffix))
+        // The tag follows a zero byte in the condition's field.
+        writeShort(Array(selection.condition.utf8) + (selection.tag.isEmpty ? [] : [0] + selection.tag))
         write(selection.limit)
         writeShort(selection.select)
         switch selection.result {
@@ -210,8 +209,8 @@ extension ByteReader {
             selection.condition = String(decoding: condition[..<zero], as: UTF8.self)
             selection.tag = Array(condition[(zero + 1)...])
         } else if condition.suffix(2).elementsEqual([0, UInt8(ascii: ":")]) {
+            // Release 0.11 marks a list with parameters like this.
             selection.condition = String(decoding: condition.dropLast(2), as: UTF8.self)
-            selection.needsTypes = true
         }
         selection.select = try readShortString()
         selection.result =

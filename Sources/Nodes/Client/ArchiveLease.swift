@@ -44,7 +44,7 @@ package final class ArchiveLease: Sendable {
         self.archiver = archiver
         self.cluster = cluster
         logger = log
-        state = Mutex(State(archive: answer.record.archive, requests: answer.openRequests ?? []))
+        state = Mutex(State(archive: answer.record.archive, requests: answer.openRequests))
     }
 
     /// The archive that the cluster has; nil if it has none yet.
@@ -129,7 +129,7 @@ package final class ArchiveLease: Sendable {
         }
         let answer = try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), .seconds(1))
         state.withLock { state in
-            state.requests = answer.openRequests ?? []
+            state.requests = answer.openRequests
             state.done.formIntersection(state.requests.map(\.id))
         }
         return holds(answer.record)
@@ -264,8 +264,8 @@ extension ClusterAccess {
         repeat {
             if let answer = try? await ask(.requestRound(request: request, groups: groups), min(timeout, .seconds(1))) {
                 // Nodes that stop together wait for each other, as a round needs a majority.
-                let isOpen = answer.openRequests?.contains { $0 == request || ($0.purpose, purpose) == (.stop, .stop) }
-                if isOpen == false || isEnough(answer) { return answer }
+                let isOpen = answer.openRequests.contains { $0 == request || ($0.purpose, purpose) == (.stop, .stop) }
+                if !isOpen || isEnough(answer) { return answer }
                 obstacle = answer.obstacle ?? "\(answer.record.archiver?.name ?? "the archiver") is still copying"
             }
         } while (try? await Task.sleep(for: ArchiveLease.pollInterval)) != nil && ContinuousClock.now < end

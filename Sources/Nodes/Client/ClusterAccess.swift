@@ -110,7 +110,7 @@ extension ClusterAccess {
     /// One node's map, and the status with the cluster's problems, or why no coordinator answers.
     package func health(timeout: Duration) async throws(Failure) -> (ClusterMap, Result<ClusterStatus, Failure>) {
         let map = try await clusterMap(timeout: timeout)
-        let lacksMajority = map.problems?.contains { $0.type == .noMajority } ?? false
+        let lacksMajority = map.problems.contains { $0.type == .noMajority }
         do throws(Failure) {
             return (map, .success(try await status(timeout: lacksMajority ? min(timeout, .seconds(2)) : timeout)))
         } catch {
@@ -175,13 +175,11 @@ package struct SettlingWatch {
         if let reason = status.unsettledReason { return wait(reason) }
         let up = status.members.count { $0.status == .up }
         guard up >= count else { return wait("it has \(counted(up, "member")), not \(count)") }
-        if let silence = status.silenceMax {
-            // A node that froze just before the wait began still counts as reachable.
-            guard .milliseconds(silence) <= asked else {
-                return wait("a member has not responded since the wait began")
-            }
-            if replaced.isEmpty { return up }
+        // A node that froze just before the wait began still counts as reachable.
+        guard .milliseconds(status.silenceMax) <= asked else {
+            return wait("a member has not responded since the wait began")
         }
+        if replaced.isEmpty { return up }
         let owners = status.shards.map(\.owner)
         let since = before.flatMap { $0.owners == owners ? $0.since : nil } ?? asked
         calm = (since, owners)
@@ -215,13 +213,13 @@ extension ClusterAccess {
             let questions = try await questions(about: kind.name, timeout: timeout)
             for (_, code) in await questions.codes() {
                 guard case .success(let code) = code else { continue }
-                for name in code.effects ?? [] { nodes[name, default: []].insert(code.owner.rawValue) }
+                for name in code.effects { nodes[name, default: []].insert(code.owner.rawValue) }
             }
             for (_, work) in try await questions.work(.outbox) where work.type == "effect" {
                 waiting[work.name ?? "", default: 0] += 1
             }
         }
-        let paused = Set(map.pausedEffects ?? [])
+        let paused = Set(map.pausedEffects)
         return paused.union(nodes.keys).union(waiting.keys).sorted().map { name in
             HandlerStatus(
                 name: name, nodes: (nodes[name] ?? []).sorted(), waiting: waiting[name] ?? 0,

@@ -49,7 +49,7 @@ public struct ClusterOverview: Encodable, Sendable {
         public var owns: Int
         /// How many replicas it has.
         public var replicas: Int
-        package var details: ClusterStatus.MemberState.Details?
+        package var details: ClusterStatus.MemberState.Details
 
         private enum CodingKeys: CodingKey { case node, name, address, status, reachable, owns, replicas }
 
@@ -63,7 +63,7 @@ public struct ClusterOverview: Encodable, Sendable {
             try container.encode(reachable, forKey: .reachable)
             try container.encode(owns, forKey: .owns)
             try container.encode(replicas, forKey: .replicas)
-            try details?.encode(to: encoder)
+            try details.encode(to: encoder)
         }
     }
 
@@ -101,7 +101,8 @@ public struct ClusterOverview: Encodable, Sendable {
 
     /// From a node that reaches no coordinator; nil if it knows of no reason.
     private init?(_ map: ClusterMap) {
-        guard let problems = map.problems, !problems.isEmpty else { return nil }
+        let problems = map.problems
+        guard !problems.isEmpty else { return nil }
         let silent = problems.filter { $0.type == .nodeUnreachable || $0.type == .noMajority }.flatMap(\.nodes)
         let members = map.members.map {
             ClusterStatus.MemberState(
@@ -122,7 +123,7 @@ public struct ClusterOverview: Encodable, Sendable {
         unsettledReason = status.unsettledReason
         settled = unsettledReason == nil
         zoneWarning = status.zoneWarning
-        problems = status.problems ?? status.diagnosis
+        problems = status.problems
         members = status.members.map { member in
             MemberLine(
                 node: member.node.rawValue, name: member.name, address: member.address,

@@ -62,7 +62,8 @@ package struct PastState {
         guard lastIncluded != time else { return }
         let question = ShardQuestion(kind: kind, shard: shard, .read(.status))
         let status: ShardCode = try await channel.perform(.shard(question), timeout: timeout).decoded()
-        guard let now = status.time, now.isAhead(Moment(milliseconds: next.recordedAt)) else { return }
+        let now = status.time
+        guard now.isAhead(Moment(milliseconds: next.recordedAt)) else { return }
         if let lastIncluded, now.isAhead(lastIncluded) { return }
         throw Failure(
             Failure.Code("shard-time-ahead"),

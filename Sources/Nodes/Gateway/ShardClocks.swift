@@ -48,8 +48,7 @@ final class ShardClocks: Sendable {
         guard let status: ShardCode = try? await backend.perform(.shard(question), timeout: timeout).decoded() else {
             return nil
         }
-        // During a rolling upgrade, a leader of release 0.6 does not report its time.
-        let time = status.time ?? ShardTime(shard: Moment(Date()), clocks: Moment(Date()))
+        let time = status.time
         kinds.withLock {
             $0[kind, default: Kind(sharding: sharding)].readings[shard] = Reading(time: time, horizon: end)
         }

@@ -82,30 +82,6 @@ extension ClusterAccess {
         try await ask(group, node, .liftFence(backup: backup), timeout).decoded()
     }
 
-    /// The former name of `replicaStatus`.
-    @available(*, deprecated, renamed: "replicaStatus(of:on:timeout:)")
-    public func standing(of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)) async throws(Failure)
-        -> ReplicaStatus
-    {
-        try await replicaStatus(of: group, on: node, timeout: timeout)
-    }
-
-    /// The former name of `fence`.
-    @available(*, deprecated, renamed: "fence(_:on:backup:milliseconds:timeout:)")
-    public func hold(
-        _ group: GroupID, on node: NodeID, cut: UInt64, milliseconds: UInt32, timeout: Duration
-    ) async throws(Failure) -> FencePoint {
-        try await fence(group, on: node, backup: cut, milliseconds: milliseconds, timeout: timeout)
-    }
-
-    /// The former name of `liftFence`.
-    @available(*, deprecated, renamed: "liftFence(_:on:backup:timeout:)")
-    public func release(_ group: GroupID, on node: NodeID, cut: UInt64, timeout: Duration) async throws(Failure)
-        -> FencePoint
-    {
-        try await liftFence(group, on: node, backup: cut, timeout: timeout)
-    }
-
     private func ask(
         _ group: GroupID, _ node: NodeID, _ request: ReplicaRequest, _ timeout: Duration
     ) async -> Response {

@@ -79,7 +79,7 @@ package struct ClusterVerification: Sendable {
             }
             report = attempt
             if !isQuick, shard.group != .directory, nodes.count > 1 {
-                do throws(Failure) { try await compareStates(shard, on: nodes, status.programs ?? [], &report) } catch {
+                do throws(Failure) { try await compareStates(shard, on: nodes, status.programs, &report) } catch {
                     report.unchecked.append("the states of \(shard.shard): \(error.message)")
                 }
             }

@@ -60,15 +60,15 @@ extension Engine {
             entities[entity] = ShardMachine.quarantineMessage(String(decoding: entity, as: UTF8.self), of: replica.kind)
         }
         let sorted = entities.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        var code = ShardCode(
+        let code = ShardCode(
             version: shard.version, owner: node, running: shard.runtime.version,
             quarantined: sorted.map {
                 ShardCode.Quarantined(entity: String(decoding: $0.key, as: UTF8.self), reason: $0.value)
             },
-            effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)))
-        code.keys = keys(of: replica)
-        code.form = shard.forms.newest
-        code.time = ShardTime(shard: Moment(shard.decisionTime(at: now, wall: time)), clocks: Moment(time))
+            effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)),
+            keys: keys(of: replica),
+            time: ShardTime(shard: Moment(shard.decisionTime(at: now, wall: time)), clocks: Moment(time)),
+            form: shard.forms.newest)
         respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }
 

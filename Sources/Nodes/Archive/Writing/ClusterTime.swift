@@ -13,11 +13,7 @@ struct ClusterTime {
     private static let archiverApartMax = 60_000.0
 
     init(_ status: ClusterStatus, local: WallTime) {
-        guard let time = status.time else {
-            now = local
-            doubt = "the coordinator runs release 0.4, which does not tell its time"
-            return
-        }
+        let time = status.time
         now = WallTime(milliseconds: time)
         let ahead = status.members.compactMap(\.clockAhead).sorted()
         if let first = ahead.first, let last = ahead.last, Double(last) - Double(first) > Self.membersApartMax {

@@ -16,7 +16,7 @@ extension Node: HandlerCrashSource {
     func pauseCrashedHandler() async {
         guard let call = await unreportedCrash else { return }
         var backoff = Backoff(pauses: .milliseconds(50)...(.seconds(1)))
-        var (isLogged, awaitsFinalize) = (false, false)
+        var isLogged = false
         while !Task.isCancelled {
             do {
                 try await waitUntilReady()
@@ -26,17 +26,6 @@ extension Node: HandlerCrashSource {
                 }
                 try await onLoop { $0.executionFile?.forgetCrashedHandler() }
                 return
-            } catch let failure as Failure
-                where failure.code.rawValue == DirectoryRefusal.Code.formatHoldout.rawValue && !awaitsFinalize
-            {
-                // `consumer resume` does not work yet either, so a restart must let a repaired handler run.
-                try? await onLoop { $0.executionFile?.forgetCrashedHandlerAtRestart() }
-                let advice =
-                    "Restart this node with a repaired handler, or run `holdfast cluster finalize` to pause all readers"
-                logger.error(
-                    "a handler has crashed the last process of this node, so it is paused on this node",
-                    metadata: ["handler": "\(call.name)", "advice": "\(advice)"])
-                (isLogged, awaitsFinalize) = (true, true)
             } catch {
                 if !isLogged, !Task.isCancelled {
                     logger.warning(

@@ -144,7 +144,7 @@ final class ExecutionFile: ExecutionRecorder {
         forgetCrashedHandlerAtRestart()
     }
 
-    func forgetCrashedHandlerAtRestart() { wipe(from: Self.handler, to: Self.handler + HandlerCall.byteCount) }
+    private func forgetCrashedHandlerAtRestart() { wipe(from: Self.handler, to: Self.handler + HandlerCall.byteCount) }
 
     /// The calls that have crashed the last processes, oldest first.
     private(set) var crashedProjections: [ProjectionCall] = []

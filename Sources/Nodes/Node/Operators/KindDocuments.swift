@@ -30,7 +30,7 @@ package struct KindDocument: Encodable, Sendable {
         /// Why no node serves the shard.
         package var problem: String?
         package var quarantined: [Quarantined]
-        /// Missing without an owner, and if that runs release 0.3.
+        /// Missing without an owner.
         package var keys: ShardKeys?
     }
 
@@ -44,7 +44,7 @@ package struct KindDocument: Encodable, Sendable {
     package static func all(of cluster: some ClusterAccess, own: [String: UInt32], timeout: Duration)
         async throws(Failure) -> [KindDocument]
     {
-        let programs = try await cluster.status(timeout: timeout).programs ?? []
+        let programs = try await cluster.status(timeout: timeout).programs
         var documents: [KindDocument] = []
         for record in try await cluster.clusterMap(timeout: timeout).kinds where !StableName.isReserved(record.name) {
             let members = programs.compactMap { program in

@@ -214,7 +214,7 @@ struct ClusterRemove: AsyncParsableCommand {
 
     /// Names the kinds whose only replicas have nowhere to go; nil if there are none.
     private static func obstacle(to node: NodeID, _ status: ClusterStatus) -> String? {
-        guard let others = status.programs?.filter({ $0.node != node }) else { return nil }
+        let others = status.programs.filter { $0.node != node }
         let kinds = Set(status.shards.filter { $0.voters == [node] }.compactMap { ShardID($0.shard)?.kind })
             .subtracting(others.flatMap(\.kinds).map(\.kind)).filter { !StableName.isReserved($0) }
         guard !kinds.isEmpty else { return nil }
@@ -398,8 +398,8 @@ extension ClusterOverview {
     private var zoneLines: [String] {
         var nodes: [String: String] = [:]
         for member in members where member.status != "removed" {
-            guard let name = member.details?.zone else { continue }
-            nodes["\(Zone(name: name, isPreferred: member.details?.preferred == true))", default: ":"] +=
+            guard let name = member.details.zone else { continue }
+            nodes["\(Zone(name: name, isPreferred: member.details.preferred == true))", default: ":"] +=
                 " \(member.node)"
         }
         guard !nodes.isEmpty else { return [] }

@@ -38,7 +38,6 @@ struct CounterTTL: AsyncParsableCommand, ShowingCommand {
         let expiry = try await questions.timers(of: id).first { $0.work.name == Counter.expiryTimer }
         guard let expiry, let due = expiry.work.due else { return nil }
         let status: ShardCode = try await questions.response(expiry.shard.number, .status).decoded()
-        guard let time = status.time else { throw Failure(.unavailable, "the shard's leader does not report its time") }
-        return max(0, Int64((time.duration(until: Moment(milliseconds: due)) / .seconds(1)).rounded(.up)))
+        return max(0, Int64((status.time.duration(until: Moment(milliseconds: due)) / .seconds(1)).rounded(.up)))
     }
 }

@@ -8,8 +8,8 @@ import HoldfastProtocol
 struct ClusterChecks {
     /// The coordinator's answer, or why there is none.
     var status: Result<ClusterStatus, Failure>
-    /// As any one node knows them; nil from an older program.
-    var problems: [Problem]?
+    /// As any one node knows them.
+    var problems: [Problem] = []
     var suspendedTimers: SuspendedTimers?
     var pausedEffects: [String] = []
     var kinds: [KindRecord] = []
@@ -18,7 +18,7 @@ struct ClusterChecks {
         do throws(Failure) {
             let (map, status) = try await cluster.health(timeout: timeout)
             var checks = ClusterChecks(
-                status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [], kinds: map.kinds)
+                status: status, problems: map.problems, pausedEffects: map.pausedEffects, kinds: map.kinds)
             if let status = try? status.get() {
                 checks.suspendedTimers = await cluster.suspendedTimers(status, timeout: timeout)
             }
@@ -31,9 +31,9 @@ struct ClusterChecks {
     var findings: [Finding] {
         switch status {
         case .failure(let failure):
-            return [.problem(.cluster, failure.message, nil)] + (problems ?? []).map(Finding.init)
+            return [.problem(.cluster, failure.message, nil)] + problems.map(Finding.init)
         case .success(let status):
-            let reported = status.problems ?? []
+            let reported = status.problems
             // A single check cannot wait to see whether a problem lasts.
             let seen = status.diagnosis + status.copyProblems(of: kinds)
             let fresh = seen.filter { problem in !reported.contains { $0.id == problem.id } }
@@ -52,18 +52,14 @@ struct ClusterChecks {
             .ok(
                 .shards, "every shard has a leader",
                 status.unsettledReason.map { "The cluster has not settled: \($0). Do not stop a node meanwhile." }),
+            .ok(.clocks, "the nodes' clocks are less than a second apart"),
+            .ok(.disks, "the nodes' disks have space and accept writes"),
+            .ok(
+                .versions, "all nodes that can be reached run the same versions",
+                status.format < FormatVersion.newest
+                    ? "When you no longer need to downgrade, run `holdfast cluster finalize`." : nil),
+            .ok(.kinds, "no leader reports unserved kinds or quarantines"),
         ]
-        if let format = status.format {
-            notes += [
-                .ok(.clocks, "the nodes' clocks are less than a second apart"),
-                .ok(.disks, "the nodes' disks have space and accept writes"),
-                .ok(
-                    .versions, "all nodes that can be reached run the same versions",
-                    format < FormatVersion.newest
-                        ? "When you no longer need to downgrade, run `holdfast cluster finalize`." : nil),
-            ]
-        }
-        if status.problems != nil { notes.append(.ok(.kinds, "no leader reports unserved kinds or quarantines")) }
         if let suspendedTimers {
             notes.append(
                 .ok(
