@@ -167,7 +167,7 @@ let package = Package(
             core(
                 "CHoldfastPlatform",
                 "CHoldfastSQLite", "HoldfastJournal", "HoldfastLedger", "HoldfastLinearizability", "HoldfastNode",
-                "HoldfastProcesses", "HoldfastTestSwitches", .logging)),
+                "HoldfastProcesses", "HoldfastTestSwitches", "HoldfastTransport", .logging)),
         // The files that `holdfast init` writes. The entity and its tests are compiled and run here as well.
         .target(
             name: "HoldfastStarter", path: "Sources/Programs/Starter", sources: ["Starter.swift"],
@@ -419,8 +419,7 @@ let reexports = [
     "HoldfastHTTP": ["HoldfastGateway"],
     "HoldfastMacros": ["HoldfastClient"],
     "HoldfastNode": [
-        "HoldfastClient", "HoldfastDirectory", "HoldfastEngine", "HoldfastProtocol", "HoldfastRaft", "HoldfastShards",
-        "HoldfastTransport",
+        "HoldfastClient", "HoldfastDirectory", "HoldfastEngine", "HoldfastRaft", "HoldfastShards",
     ],
     "HoldfastOperations": ["HoldfastLoads", "HoldfastOperationSupport"],
 ]

@@ -87,7 +87,7 @@ final class WatchedStore: ObjectStore {
 }
 
 /// A node whose requests a test sees first, and may answer itself.
-struct WatchedCluster: ClusterAccess {
+struct WatchedCluster: RequestSender {
     var node: Node
     var answer: @Sendable (Request) async -> Response?
 

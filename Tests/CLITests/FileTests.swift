@@ -115,7 +115,7 @@ import Testing
         try inFolder { folder in
             let path = folder + "/tokens.json"
             let ours = [
-                "tokens.json." + DraftName.make(for: "new"),
+                "tokens.json." + DraftName.make(for: "new")
             ]
             let others = ["tokens.json.bak", "tokens.json.old.new", "other.json.1.new", "tokens.json.new-1-2"]
             for name in ours + others { try write("", folder + "/" + name) }

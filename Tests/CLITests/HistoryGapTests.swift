@@ -14,7 +14,7 @@ import Testing
 /// A reader of a history gets each event, or learns that it is gone, whenever its node trims.
 @Suite(.queued, .endsIfHung) struct HistoryGapTests {
     /// A counter whose node sends short pages, and may trim before any request.
-    private final class TrimmedHistory: ClusterAccess {
+    private final class TrimmedHistory: RequestSender {
         static let newest: UInt64 = 30
         private let state: Mutex<(random: RandomGenerator, trimmedThrough: UInt64)>
 
@@ -48,7 +48,7 @@ import Testing
     }
 
     /// An entity that was erased at a revision, on a node that can serve only local reads of histories.
-    private struct ErasedHistory: ClusterAccess {
+    private struct ErasedHistory: RequestSender {
         let erasure: UInt64
 
         func perform(_ request: Request, timeout: Duration) async -> Response {

@@ -14,7 +14,7 @@ import Testing
 
 @Suite(.queued, .endsIfHung) struct StatementPeriodTests {
     /// A ledger with a million events, each at the time of its revision.
-    private final class History: ClusterAccess {
+    private final class History: RequestSender {
         let trimmedThrough: UInt64
         let requests = Mutex(0)
 

@@ -125,7 +125,7 @@ import Testing
         let map: ClusterMap = try node.document(node.ask(.cluster(.shardMap)))
         let status: ClusterStatus = try node.document(node.ask(.cluster(.status)))
         #expect(map.problems == status.problems)
-        return try #require(map.problems).map { "\($0.name): \($0.message)" }
+        return map.problems.map { "\($0.name): \($0.message)" }
     }
 
     @Test func `a node reports its full disk and its entities in quarantine`() throws {

@@ -67,7 +67,8 @@ import Testing
                 counters,
                 [("acme:2026-11-30", 9), ("acme:2026-12-01", 40), ("acme:2026-12-02", 2), ("zeta:2026-12-02", 7)])
             let bill = try await counters.groups(
-                by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance", matching: "id GLOB '*:2026-12-*'"
+                by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance",
+                matching: "id GLOB '*:2026-12-*'"
             )
             #expect(bill.map(\.key) == ["acme", "zeta"] && bill.map(\.sum) == [42, 7])
         }
@@ -265,7 +266,7 @@ import Testing
     }
 }
 
-private struct Intercepted: ClusterAccess {
+private struct Intercepted: RequestSender {
     var real: any ClusterAccess
     var intercept: @Sendable (ShardQuestion) async -> Response?
 

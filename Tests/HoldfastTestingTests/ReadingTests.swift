@@ -106,7 +106,7 @@ import Testing
 }
 
 /// A cluster whose counter is at revision 5 and has only some of its events.
-private struct TrimmedCounter: ClusterAccess {
+private struct TrimmedCounter: RequestSender {
     var kept: [UInt64]
 
     func perform(_ request: Request, timeout: Duration) async -> Response {

@@ -4,6 +4,7 @@ import HoldfastExpressions
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastShards
 import HoldfastTesting
 import TestSupport
 import Testing
@@ -125,12 +126,12 @@ extension Invoice {
             for (condition, holds) in cases {
                 #expect(try await ids(condition) == ids { holds(value($0)) }, "\(condition)")
             }
-            let top = try await invoices.list(orderBy: "\(field) desc", limit: 12).map(\.id)
+            let top = try await invoices.list(orderBy: "\(sql: field) desc", limit: 12).map(\.id)
             #expect(top == rows.sorted { value($0.invoice) > value($1.invoice) }.prefix(12).map(\.id), "\(field)")
             let values = rows.map { value($0.invoice) }
-            #expect(try await invoices.minimum(of: field, as: Value.self) == values.min(), "\(field)")
-            #expect(try await invoices.maximum(of: field, as: Value.self) == values.max(), "\(field)")
-            let groups = try await invoices.groups(by: field, as: Value.self).map(\.key)
+            #expect(try await invoices.minimum(of: "\(sql: field)", as: Value.self) == values.min(), "\(field)")
+            #expect(try await invoices.maximum(of: "\(sql: field)", as: Value.self) == values.max(), "\(field)")
+            let groups = try await invoices.groups(by: "\(sql: field)", as: Value.self).map(\.key)
             #expect(groups == values.sorted().reduce(into: []) { if $0.last != $1 { $0.append($1) } }, "\(field)")
         }
 
@@ -385,7 +386,9 @@ extension Invoice {
     @Test func `the name of a field that is interpolated as a value is rejected`() async throws {
         try await store(Self.four) { (stored) async throws in
             let (invoices, field) = (stored.invoices, "customer")
-            await stored.expectRejection(saying: field) { try await invoices.minimum(of: "\(field)", as: String.self) }
+            await stored.expectRejection(saying: field) {
+                try await invoices.minimum(of: "\(field)", as: String.self) as Any
+            }
             await stored.expectRejection(saying: field) { try await invoices.list(orderBy: "\(field) desc", limit: 1) }
             await stored.expectRejection(saying: field) { try await invoices.list(select: "\(field)", as: String.self) }
             await stored.expectRejection(saying: field) { try await invoices.sum(of: "length(\(field))") }

@@ -71,7 +71,7 @@ private struct Branching: Member {
 }
 
 /// A caller that outlives the restarts of its node.
-private final class Connection: ClusterAccess {
+private final class Connection: RequestSender {
     let node = Mutex<Node?>(nil)
 
     func perform(_ request: Request, timeout: Duration) async -> Response {

@@ -95,7 +95,7 @@ import Testing
     // MARK: Read models
 
     /// A node whose replicas never have new events, and which can be cut off.
-    private final class StaleNode: ClusterAccess {
+    private final class StaleNode: RequestSender {
         let node: Node
         let isCutOff = Atomic(false)
         let refusals = Atomic(0)

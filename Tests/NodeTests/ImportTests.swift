@@ -10,19 +10,16 @@ import Testing
         var settings: EngineSettings = configuration.engine
         settings.zone = "north"
         settings.shard.timersMax = 1_000
-        settings.plan.downAfter = HoldfastSpan.seconds(60)
+        settings.plan.downAfter = Duration.seconds(60)
         settings.raft.heartbeatInterval = RaftSettings().heartbeatInterval
         configuration.engine = settings
         try await withNode(configuration, kinds: [Counter.self]) { node in
             let counters = try await node.entities(Counter.self)
             let index: LogIndex = try await counters.send(ShardEnvelope("alice", Counter.Increment(by: 1))).index
             let status: ClusterStatus = try await node.status()
-            let members: [HoldfastMember] = try await node.clusterMap().members
-            let ids: [NodeID] = members.map(\.id)
-            #expect(index.rawValue > 0 && ids == [status.coordinator])
-            let response: HoldfastResponse = await node.perform(HoldfastRequest.cluster(.status), timeout: hangLimit)
-            #expect(!response.isReplayed)
-            #expect(await node.measurements()?.transport.violations == 0)
+            let ids: [NodeID] = status.members.map(\.node)
+            let statuses: [MemberStatus] = status.members.map(\.status)
+            #expect(index.rawValue > 0 && ids == [status.coordinator] && statuses == [.up])
 
             let failure = await #expect(throws: Failure.self) {
                 try await counters.ask(ShardEnvelope("", Counter.Balance()))

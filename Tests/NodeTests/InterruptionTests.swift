@@ -1,4 +1,6 @@
 import Holdfast
+import HoldfastPrimitives
+import HoldfastProtocol
 import Logging
 import NIOCore
 import Synchronization
@@ -216,12 +218,12 @@ import Testing
     }
 
     /// Sends changes to a client whose node has stopped. As without a majority, only reads get a response.
-    private struct ReadsOnly: ClusterAccess {
+    private struct ReadsOnly: RequestSender {
         let node: Node
         let unreachable: Cluster
         let changeBegan = Latch()
 
-        func perform(_ request: HoldfastRequest, timeout: Duration) async -> HoldfastResponse {
+        func perform(_ request: Request, timeout: Duration) async -> Response {
             guard case .command = request else { return await node.perform(request, timeout: timeout) }
             changeBegan.open()
             return await unreachable.perform(request, timeout: timeout)

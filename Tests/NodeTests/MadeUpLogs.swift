@@ -9,7 +9,7 @@ import Synchronization
 @testable import HoldfastEngine
 
 /// Responds with the events of generated logs, in pages as a node makes them.
-final class MadeUpLogs: ClusterAccess {
+final class MadeUpLogs: RequestSender {
     private let logs: [[Entry]]
     let sizes: [[Int]]
     /// How many entries of each shard are committed; at first, all.
@@ -84,7 +84,7 @@ final class MadeUpLogs: ClusterAccess {
             let kind = KindRecord(name: Counter.kind, shards: logs.count, replication: 1, firstGroup: GroupID(1))
             let map = ClusterMap(
                 cluster: UniqueID(high: 1, low: 2), node: NodeID(1), directoryIndex: 1, members: [], kinds: [kind],
-                owners: [], pausedEffects: nil)
+                owners: [])
             return .document((try? JSON.encode(map)) ?? [])
         }
         asked.withLock { $0 += 1 }

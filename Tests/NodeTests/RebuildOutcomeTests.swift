@@ -8,7 +8,7 @@ import Testing
 
 @Suite(.queued, .endsIfHung) struct RebuildOutcomeTests {
     /// Loses the answers to rebuilds.
-    private struct Lossy: ClusterAccess {
+    private struct Lossy: RequestSender {
         let node: Node
 
         func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {

@@ -296,9 +296,11 @@ private struct ConditionMaker {
                 }
             }
             for field in ["risk", "terms->>'risk'", "ifnull(terms->>'risk', 'a')"] {
-                await stored.expectRejection(saying: "CASE") { try await stored.rentals.list(orderBy: field, limit: 1) }
                 await stored.expectRejection(saying: "CASE") {
-                    try await stored.rentals.maximum(of: field, as: String.self)
+                    try await stored.rentals.list(orderBy: "\(sql: field)", limit: 1)
+                }
+                await stored.expectRejection(saying: "CASE") {
+                    try await stored.rentals.maximum(of: "\(sql: field)", as: String.self)
                 }
             }
             let seconds = "(period->>0) * 18.446744073709552 + (period->>1) / 1e18"
@@ -410,7 +412,7 @@ private struct ConditionMaker {
         try await store { (stored) async throws in
             let (rentals, states) = (stored.rentals, stored.states)
             func check<Key: Decodable & Hashable & Sendable>(_ field: String, _ key: (Rental) -> Key) async throws {
-                let groups = try await rentals.groups(by: field, as: Key.self)
+                let groups = try await rentals.groups(by: "\(sql: field)", as: Key.self)
                 let expected = Dictionary(grouping: states, by: key).mapValues(\.count)
                 #expect(Dictionary(uniqueKeysWithValues: groups.map { ($0.key, $0.count) }) == expected, "\(field)")
                 let selected = try await rentals.list(select: "(\(sql: field))", as: Key.self, matching: "id = 'r1'")
@@ -436,9 +438,15 @@ private struct ConditionMaker {
         try await store { (stored) async throws in
             let rentals = stored.rentals
             for value in ["name COLLATE NOCASE", "ifnull(name COLLATE RTRIM, '') || ' '", "upper(id COLLATE NOCASE)"] {
-                await stored.expectRejection(saying: "lower(") { try await rentals.list(orderBy: value, limit: 1) }
-                await stored.expectRejection(saying: "lower(") { try await rentals.groups(by: value, as: String.self) }
-                await stored.expectRejection(saying: "lower(") { try await rentals.maximum(of: value, as: String.self) }
+                await stored.expectRejection(saying: "lower(") {
+                    try await rentals.list(orderBy: "\(sql: value)", limit: 1)
+                }
+                await stored.expectRejection(saying: "lower(") {
+                    try await rentals.groups(by: "\(sql: value)", as: String.self)
+                }
+                await stored.expectRejection(saying: "lower(") {
+                    try await rentals.maximum(of: "\(sql: value)", as: String.self)
+                }
             }
             for (value, plain) in [
                 ("name COLLATE BINARY", "name"), ("count COLLATE NOCASE", "count"),
@@ -446,8 +454,8 @@ private struct ConditionMaker {
                 ("name COLLATE RTRIM", "name"),
                 ("iif(name = 'ann lee' COLLATE NOCASE, 'a', 'b')", "name != 'Ann Lee'"),
             ] {
-                let expected = try await rentals.list(orderBy: plain, limit: 20).map(\.id)
-                #expect(try await rentals.list(orderBy: value, limit: 20).map(\.id) == expected, "\(value)")
+                let expected = try await rentals.list(orderBy: "\(sql: plain)", limit: 20).map(\.id)
+                #expect(try await rentals.list(orderBy: "\(sql: value)", limit: 20).map(\.id) == expected, "\(value)")
             }
         }
     }

@@ -28,7 +28,7 @@ import Testing
     }
 
     private func windows(on node: Node) async throws -> [Int64?] {
-        try await node.questions(about: Counter.kind).codes().map { try $0.code.get().keys?.rememberSeconds }
+        try await node.questions(about: Counter.kind).codes().map { try $0.code.get().keys.rememberSeconds }
     }
 
     @Test func `keysRememberedFor gives a shard its window before its first command`() async throws {

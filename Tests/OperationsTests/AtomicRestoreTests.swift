@@ -72,7 +72,9 @@ import Testing
             try await counters["a:@gone"].erase()
             try await backUp(node)
         }
-        try Backups.restore("\(folder)/backup", to: "\(folder)/wider", options: RestoreOptions(shards: ["counter": 6], kinds: [Counter.self]))
+        try Backups.restore(
+            "\(folder)/backup", to: "\(folder)/wider",
+            options: RestoreOptions(shards: ["counter": 6], kinds: [Counter.self]))
         try runImport(try exported())
         for name in ["wider", "imported"] {
             try await withCounters(in: name) { (counters, _) async throws in

@@ -116,7 +116,8 @@ import Testing
         await node.stop()
         #expect(try addsEntries(until: sent.last) && !addsEntries(until: arrived.last))
         #expect(try !addsEntries(until: WallTime(milliseconds: sent[0].milliseconds - 1)))
-        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions(until: sent.last.map(Moment.init)))
+        try Backups.restore(
+            "\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions(until: sent.last.map(Moment.init)))
         let again = try await start("two")
         #expect(try await again.entities(Counter.self, shards: 1)["bob"].state().revision == UInt64(arrived.count))
         await again.stop()

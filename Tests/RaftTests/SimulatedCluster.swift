@@ -162,7 +162,7 @@ struct SimulatedCluster {
     /// Makes `node` campaign and lead.
     mutating func elect(_ node: UInt32) {
         let voters = raft(node).configuration.voters
-        now = max(now + settings.electionTimeout * 2, raft(node).deadline)
+        now = max(now + settings.electionSpan * 2, raft(node).deadline)
         // Keeps the others' election time-outs from running out first.
         for other in voters where other != NodeID(node) && self[other].isUp {
             step(other.rawValue) { [now] raft, _ in raft.resumed(now: now) }

@@ -44,7 +44,7 @@ import Testing
         let flushes = Dictionary(uniqueKeysWithValues: cluster.ids.map { ($0, choices[Int(random.next() % 5)]) })
         let slowest = cluster.ids.filter { cluster[$0].isUp }.map { flushes[$0]! }.max()!
         // Two votes and the first entry are written in turn, and each may wait behind one other write.
-        let limit = slowest * 12 + cluster.settings.electionTimeout * 4
+        let limit = slowest * 12 + cluster.settings.electionSpan * 4
         #expect(serves(&cluster, flushes: flushes, within: limit), "\(flushes)")
         #expect(cluster.invariants.violations == [])
     }

@@ -1,7 +1,7 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// A requested change of the directory. Repeating one that is done yields no events.
-public enum DirectoryCommand: Hashable, Codable, Sendable {
+package enum DirectoryCommand: Hashable, Codable, Sendable {
     /// The first command of a cluster's life: the founder becomes node 1, the first member and the only directory
     /// voter.
     case found(
@@ -82,7 +82,7 @@ package struct DirectoryChange: Codable, Sendable {
 }
 
 /// A fact about the cluster, journaled as JSON in group 0: `{"statusChanged":{"node":3,"status":"down"}}`.
-public enum DirectoryEvent: Hashable, Codable, Sendable {
+package enum DirectoryEvent: Hashable, Codable, Sendable {
     case clusterFounded(cluster: UniqueID)
     /// `node` is the next unused id.
     case memberJoined(
@@ -109,13 +109,13 @@ public enum DirectoryEvent: Hashable, Codable, Sendable {
 }
 
 /// Why the directory refused a command. Nothing has changed.
-public struct DirectoryRefusal: Error, Hashable, Codable, Sendable, CustomStringConvertible {
-    public var code: Code
+package struct DirectoryRefusal: Error, Hashable, Codable, Sendable, CustomStringConvertible {
+    package var code: Code
     /// What happened, why, and what to do.
-    public var message: String
+    package var message: String
 
     /// Stable names. Exit codes, HTTP statuses and scripts depend on them.
-    public enum Code: String, Hashable, Codable, Sendable, CaseIterable, CustomStringConvertible {
+    package enum Code: String, Hashable, Codable, Sendable, CaseIterable, CustomStringConvertible {
         case notFounded = "not-founded"
         case alreadyFounded = "already-founded"
         case malformedName = "malformed-name"
@@ -144,10 +144,10 @@ public struct DirectoryRefusal: Error, Hashable, Codable, Sendable, CustomString
         /// A version of Holdfast's formats that this program does not know.
         case unknownFormat = "unknown-format"
 
-        public var description: String { rawValue }
+        package var description: String { rawValue }
 
         /// What must change before the request can succeed.
-        public var remedy: Remedy {
+        package var remedy: Remedy {
             switch self {
             case .malformedName, .malformedAddress, .shardCountOutOfRange, .shardCountFixed, .replicationOutOfRange:
                 .request
@@ -162,7 +162,7 @@ public struct DirectoryRefusal: Error, Hashable, Codable, Sendable, CustomString
     }
 
     /// Who can resolve a refusal; exit codes and HTTP statuses follow it.
-    public enum Remedy: Hashable, Sendable {
+    package enum Remedy: Hashable, Sendable {
         /// The request itself is wrong.
         case request
         /// It names a node or shard that does not exist.
@@ -173,12 +173,12 @@ public struct DirectoryRefusal: Error, Hashable, Codable, Sendable, CustomString
         case time
     }
 
-    public init(_ code: Code, _ message: String) {
+    package init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
     }
 
-    public var description: String { message }
+    package var description: String { message }
 }
 
 extension DirectoryRefusal {

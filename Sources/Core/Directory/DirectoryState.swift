@@ -1,31 +1,31 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// Members, shards, and the placement of replicas: the state machine of group 0.
 ///
 /// Every node has a copy. `decide(_:)` runs on the directory's leader and its newest state. All commands can be
 /// repeated safely; see also `DirectoryChange`.
-public struct DirectoryState: Hashable, Codable, Sendable {
+package struct DirectoryState: Hashable, Codable, Sendable {
     /// Zero until the cluster is founded.
-    public internal(set) var cluster = UniqueID.zero
+    package internal(set) var cluster = UniqueID.zero
     /// Sorted by id; removed ones included.
-    public internal(set) var members: [Member] = []
+    package internal(set) var members: [Member] = []
     /// In the order of their registration.
-    public internal(set) var kinds: [KindRecord] = []
+    package internal(set) var kinds: [KindRecord] = []
     /// Sorted by group: the shard of group `g` is at index `g − 1`.
-    public internal(set) var shards: [ShardRecord] = []
+    package internal(set) var shards: [ShardRecord] = []
     /// The wanted voters of group 0; all other members should be its learners. Sorted.
-    public internal(set) var directoryVoters: [NodeID] = []
-    public internal(set) var nextNode = NodeID(1)
-    public internal(set) var nextGroup = GroupID(1)
+    package internal(set) var directoryVoters: [NodeID] = []
+    package internal(set) var nextNode = NodeID(1)
+    package internal(set) var nextGroup = GroupID(1)
     /// Oldest first.
     package internal(set) var recoveries: [RecoveryRecord] = []
     /// The format that every member can read; see `FormatVersion`. Never decreases.
-    public internal(set) var formatFloor = FormatVersion.first
+    package internal(set) var formatFloor = FormatVersion.first
     /// Handlers whose effects an operator has paused. Kept here so that every later owner of a shard knows them.
     /// Sorted.
-    public internal(set) var pausedEffects: [String] = []
+    package internal(set) var pausedEffects: [String] = []
     /// Timers that were due before this, in milliseconds since 1970, wait for an operator; nil if none do.
-    public internal(set) var timersHeldBefore: Int64?
+    package internal(set) var timersHeldBefore: Int64?
     /// See `Copysets`. Empty while all nodes make one set.
     package internal(set) var copysets: [[NodeID]] = []
     /// When a member's zone last got another name, in milliseconds since 1970.
@@ -43,25 +43,25 @@ public struct DirectoryState: Hashable, Codable, Sendable {
     }
 
     /// The directory before its first event.
-    public init() {}
+    package init() {}
 
-    public var isFounded: Bool { cluster != .zero }
+    package var isFounded: Bool { cluster != .zero }
 }
 
 // MARK: - Lookups
 
 extension DirectoryState {
-    public func member(_ node: NodeID) -> Member? {
+    package func member(_ node: NodeID) -> Member? {
         memberOffset(node).map { members[$0] }
     }
 
     /// The member whose journal is `file`, removed or not.
-    public func member(file: UniqueID) -> Member? {
+    package func member(file: UniqueID) -> Member? {
         members.first { $0.file == file }
     }
 
     /// Finds a member by id, name or address. Removed ones are found by their id only.
-    public func member(named text: String) throws(DirectoryRefusal) -> Member {
+    package func member(named text: String) throws(DirectoryRefusal) -> Member {
         if let number = UInt32(text), let member = member(NodeID(number)) { return member }
         guard
             let member = members.named(text)
@@ -71,27 +71,27 @@ extension DirectoryState {
     }
 
     /// The members with the status `up`.
-    public var membersUp: [Member] { members.filter { $0.status == .up } }
+    package var membersUp: [Member] { members.filter { $0.status == .up } }
     /// How many replicas each shard of a kind can have on the members that are up.
-    public func copies(of kind: KindRecord) -> Int { min(kind.replication, membersUp.count) }
+    package func copies(of kind: KindRecord) -> Int { min(kind.replication, membersUp.count) }
     /// How many voters the directory's group should have with the members that are up.
-    public var directoryVotersWanted: Int {
+    package var directoryVotersWanted: Int {
         let zones = ZoneMap(members)
         let present = members.filter(\.status.isActive)
         return min(
             zones.directoryVoterCount(among: membersUp.map(\.id)), zones.directoryVoterCount(among: present.map(\.id)))
     }
 
-    public func kind(_ name: String) -> KindRecord? {
+    package func kind(_ name: String) -> KindRecord? {
         kinds.first { $0.name == name }
     }
 
-    public func shard(_ group: GroupID) -> ShardRecord? {
+    package func shard(_ group: GroupID) -> ShardRecord? {
         shardOffset(group).map { shards[$0] }
     }
 
     /// Finds a shard by its name, such as `counter/7`.
-    public func shard(named text: String) throws(DirectoryRefusal) -> ShardRecord {
+    package func shard(named text: String) throws(DirectoryRefusal) -> ShardRecord {
         guard let slash = text.lastIndex(of: "/"), let number = Int(text[text.index(after: slash)...]),
             let kind = kind(String(text[..<slash])), (0..<kind.shards).contains(number),
             let shard = shard(GroupID(kind.firstGroup.rawValue + UInt32(number)))
@@ -103,7 +103,7 @@ extension DirectoryState {
     ///
     /// - Parameter index: the newest configuration entry in that replica's own log. If it is newer than the
     ///   directory's, the replica must wait, as it may have been added again.
-    public func mayRetire(_ group: GroupID, on node: NodeID, knowing index: LogIndex) -> Bool {
+    package func mayRetire(_ group: GroupID, on node: NodeID, knowing index: LogIndex) -> Bool {
         if group == .directory { return member(node)?.status == .removed }
         guard let shard = shard(group) else { return false }
         return !shard.replicas.contains(node) && !shard.reported.contains(node) && index <= shard.reported.index
@@ -130,7 +130,7 @@ extension DirectoryState {
             timersHeldBefore, copysets, zoneRenamedAt, acts, requests, archiving
     }
 
-    public init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let values = try decoder.container(keyedBy: CodingKeys.self)
         cluster = try values.decode(UniqueID.self, forKey: .cluster)
         members = try values.decode([Member].self, forKey: .members)
@@ -150,7 +150,7 @@ extension DirectoryState {
         archiving = try values.decodeIfPresent(ArchiveRecord.self, forKey: .archiving) ?? ArchiveRecord()
     }
 
-    public func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         var values = encoder.container(keyedBy: CodingKeys.self)
         try values.encode(cluster, forKey: .cluster)
         try values.encode(members, forKey: .members)
@@ -176,7 +176,7 @@ extension DirectoryState {
     /// - Parameter runs: whether a node's program runs a kind, as far as the coordinator knows: a new kind starts on
     ///   such nodes.
     /// - Throws: a refusal; nothing has changed.
-    public func decide(
+    package func decide(
         _ command: DirectoryCommand, runs: (String, NodeID) -> Bool = { _, _ in true }
     ) throws(DirectoryRefusal) -> [DirectoryEvent] {
         switch command {
@@ -222,7 +222,7 @@ extension DirectoryState {
     ///
     /// Traps for an event that does not fit the state: it cannot have been decided on this state, and the replicas
     /// would diverge.
-    public mutating func apply(_ event: DirectoryEvent) {
+    package mutating func apply(_ event: DirectoryEvent) {
         switch event {
         case .clusterFounded(let cluster):
             precondition(!isFounded, "founding of \(cluster) in a directory of \(self.cluster)")

@@ -1,23 +1,23 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// A node of the cluster. Removed members stay in the list, as their ids are never reused.
-public struct Member: Hashable, Codable, Sendable {
-    public var id: NodeID
+package struct Member: Hashable, Codable, Sendable {
+    package var id: NodeID
     /// Unique among the members that are not removed, except that a repaired node has its predecessor's at once.
-    public var name: String
+    package var name: String
     /// Where other nodes reach it, as of its newest start.
-    public var address: NodeAddress
+    package var address: NodeAddress
     /// The UUID of its journal file.
-    public var file: UniqueID
+    package var file: UniqueID
     /// How often a node has opened that file. A start that does not raise it comes from an old copy of the file.
-    public var startCounter: UInt64
+    package var startCounter: UInt64
     /// Random for each process: distinguishes a repeated message about one start from another start of a copied folder.
-    public var process: UniqueID
-    public var status: MemberStatus
+    package var process: UniqueID
+    package var status: MemberStatus
     /// As of its newest start; nil if it has none.
     package var zone: Zone?
 
-    public init(
+    package init(
         id: NodeID, name: String, address: NodeAddress, file: UniqueID, startCounter: UInt64, process: UniqueID,
         status: MemberStatus
     ) {

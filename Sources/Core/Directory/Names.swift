@@ -1,11 +1,11 @@
 import HoldfastPrimitives
 
 /// The syntax of names.
-public enum Names {
+package enum Names {
     /// Checks the name of an entity kind: a letter, then letters, digits, `.`, `_` or `-`.
     ///
     /// - Throws: `.malformedName`, with what is wrong.
-    public static func checkKind(_ name: String) throws(DirectoryRefusal) {
+    package static func checkKind(_ name: String) throws(DirectoryRefusal) {
         try check(name, what: "kind")
         guard let first = name.utf8.first, isLetter(first) else {
             throw DirectoryRefusal(.malformedName, "the kind '\(name)' does not begin with a letter")
@@ -18,7 +18,7 @@ public enum Names {
     /// Checks the name of a node: letters, digits, `.`, `_` or `-`, and not digits alone, which would read as an id.
     ///
     /// - Throws: `.malformedName`, with what is wrong.
-    public static func checkNode(_ name: String) throws(DirectoryRefusal) {
+    package static func checkNode(_ name: String) throws(DirectoryRefusal) {
         try check(name, what: "node")
         guard !name.utf8.allSatisfy(isDigit) else {
             throw DirectoryRefusal(.malformedName, "the node name '\(name)' is a number and would be read as a node id")
@@ -58,16 +58,16 @@ public enum Names {
 }
 
 /// Where a node listens: a host name or an IP address, and a port. Written `host:port`, an IPv6 address in brackets.
-public struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
+package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
     /// Without brackets.
-    public private(set) var host: String
+    package private(set) var host: String
     /// 1…65535.
-    public private(set) var port: Int
+    package private(set) var port: Int
 
     /// Reads `host:port` or `[ipv6]:port`.
     ///
     /// - Throws: `.malformedAddress`, with what is wrong with `text`.
-    public init(_ text: String) throws(DirectoryRefusal) {
+    package init(_ text: String) throws(DirectoryRefusal) {
         guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")) else {
             throw .malformedAddress(text, "it has no port; write host:port")
         }
@@ -89,7 +89,7 @@ public struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// - Throws: `.malformedAddress` for an empty host, one over 255 bytes or with white space or control characters,
     ///   or a port outside 1…65535.
-    public init(host: String, port: Int) throws(DirectoryRefusal) {
+    package init(host: String, port: Int) throws(DirectoryRefusal) {
         guard (1...255).contains(host.utf8.count) else {
             throw .malformedAddress("\(host):\(port)", "the host is empty or longer than 255 bytes")
         }
@@ -104,13 +104,13 @@ public struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    public var description: String {
+    package var description: String {
         host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 }
 
 extension NodeAddress: Codable {
-    public init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         do {
             try self.init(container.decode(String.self))
@@ -119,7 +119,7 @@ extension NodeAddress: Codable {
         }
     }
 
-    public func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
         try container.encode(description)
     }

@@ -1,7 +1,7 @@
 package import HoldfastPrimitives
 
 /// Something that an operator did to the cluster.
-public struct OperatorAct: Hashable, Codable, Sendable {
+package struct OperatorAct: Hashable, Codable, Sendable {
     /// Recognizes a repeated request.
     package var id: UniqueID?
     /// In milliseconds since 1970.

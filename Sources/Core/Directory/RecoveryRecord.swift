@@ -1,7 +1,7 @@
 package import HoldfastPrimitives
 
 /// A recovery from a lost majority: the nodes that it gives up, and the groups that continue with new members.
-public struct RecoveryRecord: Hashable, Codable, Sendable {
+package struct RecoveryRecord: Hashable, Codable, Sendable {
     /// The nodes that this recovery and all earlier ones gave up. Sorted. Only nodes of equal lineage work together.
     package var lineage: [NodeID]
     /// See `Term.epoch`.

@@ -1,28 +1,28 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// A kind of entity and its shards. Their number is set when the kind is registered, and only a restore multiplies it.
-public struct KindRecord: Hashable, Codable, Sendable {
-    public var name: String
+package struct KindRecord: Hashable, Codable, Sendable {
+    package var name: String
     /// 1…`Limits.shardsPerKindMax`.
-    public var shards: Int
+    package var shards: Int
     /// Replicas wanted per shard; fewer while the cluster has fewer nodes.
-    public var replication: Int
+    package var replication: Int
     /// Shard `n` is group `firstGroup + n`.
-    public var firstGroup: GroupID
+    package var firstGroup: GroupID
     /// The numbers of shards that it had before restores multiplied them, ascending; nil if none did.
     package var formerShards: [Int]?
     /// True or nil, so that the JSON of other kinds has no such field.
     private var tagged: Bool?
 
     /// Whether ids with the same tag are in the same shard, as atomic requests require.
-    public package(set) var isTagged: Bool {
+    package var isTagged: Bool {
         get { tagged == true }
         set { tagged = newValue ? true : nil }
     }
 
     package var sharding: Sharding { Sharding(shards: shards, isTagged: isTagged) }
 
-    public init(name: String, shards: Int, replication: Int, firstGroup: GroupID) {
+    package init(name: String, shards: Int, replication: Int, firstGroup: GroupID) {
         self.name = name
         self.shards = shards
         self.replication = replication
@@ -33,32 +33,32 @@ public struct KindRecord: Hashable, Codable, Sendable {
     package func accepts(shards count: Int) -> Bool { count == shards || formerShards?.contains(count) == true }
 
     /// The number of the shard that contains `entity`. Part of the disk format: never change it.
-    public func shard(of entity: [UInt8]) -> Int { sharding.shard(of: entity) }
+    package func shard(of entity: [UInt8]) -> Int { sharding.shard(of: entity) }
 
     /// The group that replicates the shard that contains `entity`.
-    public func group(of entity: [UInt8]) -> GroupID {
+    package func group(of entity: [UInt8]) -> GroupID {
         GroupID(firstGroup.rawValue + UInt32(shard(of: entity)))
     }
 }
 
 /// A shard: where its replicas should be, who should lead it, and which members its group last reported.
-public struct ShardRecord: Hashable, Codable, Sendable {
-    public var group: GroupID
-    public var kind: String
-    public var number: Int
+package struct ShardRecord: Hashable, Codable, Sendable {
+    package var group: GroupID
+    package var kind: String
+    package var number: Int
     /// The group's first voters, with which every replica's log starts. Sorted.
-    public var initialVoters: [NodeID]
+    package var initialVoters: [NodeID]
     /// The nodes that should have replicas. Sorted; never empty.
-    public var replicas: [NodeID]
+    package var replicas: [NodeID]
     /// The node that should lead: one of `replicas`, chosen by the planner so that leaders are spread evenly.
-    public var preferredLeader: NodeID?
+    package var preferredLeader: NodeID?
     /// The leader that an operator chose; the planner keeps it while that node is up.
-    public var pinnedLeader: NodeID?
+    package var pinnedLeader: NodeID?
     /// The newest committed configuration that the group's leader reported. At most one change behind the group's own.
-    public var reported: ReportedConfiguration
+    package var reported: ReportedConfiguration
 
     /// `counter/7`
-    public var name: String { "\(kind)/\(number)" }
+    package var name: String { "\(kind)/\(number)" }
 
     var placement: ShardPlacement {
         ShardPlacement(
@@ -69,34 +69,34 @@ public struct ShardRecord: Hashable, Codable, Sendable {
 }
 
 /// A group's members as of one entry of its log.
-public struct ReportedConfiguration: Hashable, Codable, Sendable {
-    public var group: GroupID
+package struct ReportedConfiguration: Hashable, Codable, Sendable {
+    package var group: GroupID
     /// The index of the configuration entry; 0 for the group's first one.
-    public var index: LogIndex
+    package var index: LogIndex
     /// Sorted.
-    public var voters: [NodeID]
+    package var voters: [NodeID]
     /// Sorted.
-    public var learners: [NodeID]
+    package var learners: [NodeID]
 
-    public init(group: GroupID, index: LogIndex, voters: [NodeID], learners: [NodeID] = []) {
+    package init(group: GroupID, index: LogIndex, voters: [NodeID], learners: [NodeID] = []) {
         self.group = group
         self.index = index
         self.voters = voters
         self.learners = learners
     }
 
-    public func contains(_ node: NodeID) -> Bool { voters.contains(node) || learners.contains(node) }
+    package func contains(_ node: NodeID) -> Bool { voters.contains(node) || learners.contains(node) }
 }
 
 /// Where a shard's replicas should be.
-public struct ShardPlacement: Hashable, Codable, Sendable {
-    public var group: GroupID
+package struct ShardPlacement: Hashable, Codable, Sendable {
+    package var group: GroupID
     /// Sorted.
-    public var replicas: [NodeID]
-    public var preferredLeader: NodeID?
-    public var pinnedLeader: NodeID?
+    package var replicas: [NodeID]
+    package var preferredLeader: NodeID?
+    package var pinnedLeader: NodeID?
 
-    public init(
+    package init(
         group: GroupID, replicas: [NodeID], preferredLeader: NodeID?, pinnedLeader: NodeID? = nil
     ) {
         self.group = group
@@ -244,7 +244,7 @@ extension DirectoryState {
         let isRun = membersUp.contains { runs($0.id) }
         let nodes = members.map { member in
             let report = NodeHealth(
-                node: member.id, silence: member.status == .up ? .zero : settings.replaceAfter,
+                node: member.id, silence: member.status == .up ? .zero : settings.replaceAfterSpan,
                 reachableFor: settings.steadyAfter, kinds: isRun && !runs(member.id) ? Set(kinds.map(\.name)) : nil)
             return NodeView(member, report, settings)
         }

@@ -1,9 +1,9 @@
-public import HoldfastDirectory
+package import HoldfastDirectory
 internal import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
-public import HoldfastShards
+package import HoldfastShards
 
 /// A node's core: it connects the parts that make the node's decisions.
 ///
@@ -178,7 +178,7 @@ public final class Engine {
     ///     simulation wants.
     ///   - recorder: receives the name of each execution, from the recovery on.
     ///   - lastExecution: what the last process of this node was executing when it ended.
-    public init(
+    package init(
         recovery: Recovery, cluster: UniqueID, node: NodeID, runtimes: [KindRuntime], settings: EngineSettings,
         seed: UInt64, entropy: (() -> UInt64)? = nil, now: Instant, wall: WallTime,
         recorder: (any ExecutionRecorder)? = nil, lastExecution: LastExecution? = nil
@@ -247,7 +247,7 @@ public final class Engine {
     func shardReplica(_ group: GroupID) -> ShardReplica? { groups[group]?.asShard }
 
     /// The committed directory as this node knows it.
-    public var directory: DirectoryState? { directoryReplica?.directory.committed }
+    package var directory: DirectoryState? { directoryReplica?.directory.committed }
 
     /// The format that every member can read, by the committed directory: nothing newer is written or sent. See
     /// `FormatVersion`.
@@ -314,7 +314,7 @@ extension Engine {
     }
 
     /// Adds a kind that this process can run from now on, so that its shards here can be served.
-    public func register(_ runtime: KindRuntime) {
+    package func register(_ runtime: KindRuntime) {
         guard runtimes[runtime.name] == nil else { return }
         runtimes[runtime.name] = runtime
         crashGuard.register(runtime)

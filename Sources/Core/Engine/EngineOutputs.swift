@@ -1,5 +1,5 @@
-public import HoldfastDirectory
-public import HoldfastEntities
+package import HoldfastDirectory
+package import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol
 public import HoldfastShards
@@ -38,7 +38,7 @@ public struct EngineOutputs: Sendable {
     /// Executions to run in forked copies of this process; report with `tried`.
     public var trials: [TrialRun] = []
     /// Watched entities that changed.
-    public var changes: [WatchedEntity] = []
+    package var changes: [WatchedEntity] = []
     /// Set when the members or their addresses have changed: all other nodes to stay connected to.
     public var peers: [PeerAddress]?
     /// The engine cannot go on: stop the process with this message.
@@ -148,8 +148,8 @@ public struct Fault: Hashable, Sendable, CustomStringConvertible {
 
 extension Failure.Code {
     /// Keeps the name of the directory's refusal.
-    public init(_ refusal: DirectoryRefusal.Code) { self.init(refusal.rawValue) }
+    package init(_ refusal: DirectoryRefusal.Code) { self.init(refusal.rawValue) }
 
     /// Nil if it is not a refusal by the directory, or one that only a newer version knows.
-    public var refusal: DirectoryRefusal.Code? { DirectoryRefusal.Code(rawValue: rawValue) }
+    package var refusal: DirectoryRefusal.Code? { DirectoryRefusal.Code(rawValue: rawValue) }
 }

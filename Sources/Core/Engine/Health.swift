@@ -3,7 +3,7 @@ internal import HoldfastEntities
 public import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastRaft
-public import HoldfastShards
+package import HoldfastShards
 
 /// What a node's engine has done since its start: plain counters, read on demand.
 public struct EngineCounters: Sendable {
@@ -56,25 +56,25 @@ public final class KindCounters {
 }
 
 /// A node's state at one moment.
-public struct EngineHealth: Sendable {
-    public var tally: EngineCounters
+package struct EngineHealth: Sendable {
+    package var tally: EngineCounters
     /// Groups with a replica here, and those that this node leads.
-    public var replicas = 0
-    public var led = 0
+    package var replicas = 0
+    package var led = 0
     /// Requests accepted and not yet answered. Of these: commands in the log that are not committed, and requests that
     /// wait for an entity from disk, for a leader, or for another node's answer.
-    public var pending = 0
-    public var uncommitted = 0
-    public var loading = 0
-    public var ownerless = 0
-    public var forwarding = 0
+    package var pending = 0
+    package var uncommitted = 0
+    package var loading = 0
+    package var ownerless = 0
+    package var forwarding = 0
     /// Peers with a connection.
-    public var peersConnected = 0
+    package var peersConnected = 0
     /// For each peer that follows a group led here: how many entries it lacks in all groups, and in the worst one.
-    public var lag: [PeerLag] = []
-    public var isDiskImpaired = false
+    package var lag: [PeerLag] = []
+    package var isDiskImpaired = false
     /// Open work of the shards led here, by kind and type; without kinds that never had any.
-    public var work: [Work] = []
+    package var work: [Work] = []
     /// The share of its bound that the fullest shard led here uses, by kind, type and target of the work.
     package var backlogs: [[String]: Double] = [:]
     /// By kind: the idempotency keys of the replicas here, and the share of its bound that the fullest one uses.
@@ -88,27 +88,27 @@ public struct EngineHealth: Sendable {
     /// The newest moment that the archive can restore, in milliseconds since 1970. Only the coordinator knows it.
     package var archiveRestorable: Int64?
 
-    public struct Work: Sendable {
-        public var kind: String
+    package struct Work: Sendable {
+        package var kind: String
         /// `message`, `timer` or `effect`.
-        public var type: String
+        package var type: String
         /// Items that proceed by themselves, and items that wait for an operator.
-        public var waiting: Int
-        public var parked: Int
+        package var waiting: Int
+        package var parked: Int
         /// The age of the oldest item that proceeds by itself: since its decision, or, for a timer, since it was due.
-        public var longest: Span
+        package var longest: Span
     }
 
-    public struct PeerLag: Sendable {
-        public var node: NodeID
-        public var total: UInt64
-        public var largest: UInt64
+    package struct PeerLag: Sendable {
+        package var node: NodeID
+        package var total: UInt64
+        package var largest: UInt64
     }
 }
 
 extension Engine {
     /// The current state. Walks over the groups, which is cheap enough for every few seconds.
-    public var health: EngineHealth {
+    package var health: EngineHealth {
         var health = EngineHealth(tally: tally)
         health.tally.kinds = kindCounters.keys.sorted().map { kindCounters[$0]!.counts }
         health.tally.quarantined = UInt64(quarantine.count)
@@ -186,10 +186,10 @@ extension Engine {
 /// The engine's state for monitoring.
 extension Engine {
     /// The kind's runtime, if this process runs the kind.
-    public func runtime(of kind: String) -> KindRuntime? { runtimes[kind] }
+    package func runtime(of kind: String) -> KindRuntime? { runtimes[kind] }
 
     /// Every kind that this process runs, by name.
-    public var runningKinds: [KindRuntime] { runtimes.values.sorted { $0.name < $1.name } }
+    package var runningKinds: [KindRuntime] { runtimes.values.sorted { $0.name < $1.name } }
 
     /// Whether the node must catch up again before it is ready.
     package func isCutOff(from scope: ReadinessScope) -> Bool {

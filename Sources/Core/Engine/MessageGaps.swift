@@ -77,7 +77,7 @@ extension Engine {
 
     /// A recovery may have lost the entry for good. So a gap counts only until a silent owner has surely been noticed.
     private func isOpen(_ gap: MessageGaps.Gap, in group: GroupID) -> Bool {
-        let noticed = max(settings.strandedAfter, settings.peerTimeout + settings.raft.electionTimeout * 4)
+        let noticed = max(settings.strandedAfter, settings.peerTimeout + settings.raft.electionSpan * 4)
         guard now - gap.since < noticed, let replica = shardReplica(group) else { return false }
         guard let client = gap.client else { return !replica.shard.hasSent(gap.number) }
         return !replica.shard.hasReceived(gap.number, from: client)

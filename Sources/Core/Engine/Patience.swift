@@ -6,7 +6,7 @@ internal import HoldfastRaft
 extension EngineSettings {
     /// By how much the election timeout exceeds its default. Every failure detector of a node waits that much longer,
     /// which keeps their order. A shorter timeout shortens only the elections.
-    package var extraPatience: Span { max(.zero, raft.electionTimeout + RaftSettings().electionTimeout * -1) }
+    package var extraPatience: Span { max(.zero, raft.electionSpan + RaftSettings().electionSpan * -1) }
 
     /// These settings with `extraPatience` applied.
     var lengthened: EngineSettings {
@@ -22,8 +22,8 @@ extension EngineSettings {
         settings.checkpointPatience = checkpointPatience + extra
         settings.plan.aliveWithin = plan.aliveWithin + extra
         // These two are settings of their own, and count as given unless they would act before an election.
-        settings.plan.downAfter = max(plan.downAfter, raft.electionTimeout)
-        settings.plan.replaceAfter = max(plan.replaceAfter, raft.electionTimeout)
+        settings.plan.downAfterSpan = max(plan.downAfterSpan, raft.electionSpan)
+        settings.plan.replaceAfterSpan = max(plan.replaceAfterSpan, raft.electionSpan)
         return settings
     }
 }

@@ -99,27 +99,17 @@ extension Decision {
     ///   - delay: from now on; zero is at once.
     ///   - name: 1 to 64 bytes. A timer of that name that the entity has is replaced.
     ///   - every: the interval of repetitions. Those that were missed while nobody served the shard are done once.
-    public func after<C: Command>(_ delay: Duration, as name: String, send command: C, every: Duration? = nil)
-        -> Decision
-    where C.Target.Event == Event {
+    ///   - unlessPending: whether a timer of that name that has not fired yet keeps its time and command instead.
+    public func after<C: Command>(
+        _ delay: Duration, as name: String, send command: C, every: Duration? = nil, unlessPending: Bool = false
+    ) -> Decision where C.Target.Event == Event {
         setting(name, command) { order throws(Failure) in
             order.after = max(0, delay.wholeMilliseconds)
             order.every = every?.wholeMilliseconds
+            order.unlessPending = unlessPending
             if let interval = order.every, interval <= 0 {
                 throw Failure(.malformed, "a timer cannot repeat every \(interval) ms")
             }
-        }
-    }
-
-    /// Sends this entity a command once after a delay, which the first of several decisions can start.
-    ///
-    /// - Parameter unlessPending: whether a timer of that name that has not fired yet keeps its time and command. In a
-    ///   cluster that was upgraded from release 0.3, the decision fails until `holdfast cluster finalize`.
-    public func after<C: Command>(_ delay: Duration, as name: String, send command: C, unlessPending: Bool) -> Decision
-    where C.Target.Event == Event {
-        setting(name, command) { order throws(Failure) in
-            order.after = max(0, delay.wholeMilliseconds)
-            order.unlessPending = unlessPending
         }
     }
 

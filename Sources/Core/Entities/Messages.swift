@@ -1,4 +1,4 @@
-public import HoldfastJSON
+package import HoldfastJSON
 import HoldfastPrimitives
 
 /// The commands of one kind of entity, by stable name.
@@ -67,21 +67,21 @@ private func checkListed(_ names: [String], of target: Any.Type) {
 }
 
 /// An encoded command or query: its stable name and its JSON.
-public struct EncodedMessage: Hashable, Sendable {
+package struct EncodedMessage: Hashable, Sendable {
     /// The stable name under which its entity lists it.
-    public var name: String
+    package var name: String
     /// The message as JSON.
-    public var payload: [UInt8]
+    package var payload: [UInt8]
 
     /// A message by its name and JSON.
-    public init(name: String, payload: [UInt8]) {
+    package init(name: String, payload: [UInt8]) {
         self.name = name
         self.payload = payload
     }
 }
 
 /// How a command ended, not yet decoded to its caller's types.
-public enum CommandResponse: Hashable, Sendable {
+package enum CommandResponse: Hashable, Sendable {
     /// The reply is JSON.
     case replied(Receipt<[UInt8]>)
     case refused(json: [UInt8], message: String)
@@ -92,7 +92,7 @@ public enum CommandResponse: Hashable, Sendable {
 extension Command {
     /// - Throws: `.unknownCommand` if the entity does not list this type, `.malformed` if it cannot be encoded (a NaN,
     ///   for example), `.tooLarge`.
-    public func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
+    package func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
         guard let name = Target.commands.names[ObjectIdentifier(Self.self)] else {
             throw Failure(
                 .unknownCommand,
@@ -105,7 +105,7 @@ extension Command {
     ///
     /// - Throws: the failure in `response`. A reply that cannot be decoded is `.outcomeUnknown` with
     ///   `.unreadableReply`, although the command took effect.
-    public static func receipt(from response: CommandResponse) throws(CommandError<Refusal>) -> Receipt<Reply> {
+    package static func receipt(from response: CommandResponse) throws(CommandError<Refusal>) -> Receipt<Reply> {
         switch response {
         case .replied(let raw):
             do throws(JSONError) {
@@ -137,7 +137,7 @@ extension Command {
 
 extension Query {
     /// - Throws: `.unknownQuery` if the entity does not list this type, `.malformed` if it has no JSON, `.tooLarge`.
-    public func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
+    package func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
         guard let name = Target.queries.names[ObjectIdentifier(Self.self)] else {
             throw Failure(
                 .unknownQuery,
@@ -147,7 +147,7 @@ extension Query {
     }
 
     /// - Throws: `.unreadableReply`.
-    public static func reply(from json: [UInt8]) throws(Failure) -> Reply {
+    package static func reply(from json: [UInt8]) throws(Failure) -> Reply {
         do throws(JSONError) {
             return try JSON.decode(Reply.self, from: json)
         } catch {

@@ -13,7 +13,6 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
 
     /// Reads a time with its zone, such as `2026-03-01T12:00:00Z` or `2026-03-01T21:00:00.250+09:00`; nil for any other
     /// text. Digits beyond milliseconds are dropped.
-    @_disfavoredOverload
     public init?(iso8601 text: String) {
         guard let time = WallTime(iso8601: text) else { return nil }
         self.init(time)
@@ -38,7 +37,6 @@ public struct Moment: Hashable, Comparable, Codable, Sendable, CustomStringConve
     }
 
     /// Advances a moment, such as a test's clock: `tester.context.now += .hours(1)`. Saturates.
-    @_disfavoredOverload
     public static func += (left: inout Moment, right: Duration) { left = left + right }
 
     /// The time from `right` to `left`.

@@ -9,13 +9,13 @@ public struct Receipt<Reply: Sendable>: Sendable {
     /// The entry in the shard's log; for a reply without events, the newest entry that it saw.
     public var index: LogIndex
     /// The Raft term of that entry.
-    public var term: Term
+    @usableFromInline package var term: Term
     /// The entity's revision after the command: how many events it has had.
     public var revision: UInt64
     /// Whether the request id was known, so that this is the answer to an earlier attempt, and nothing happened now.
     ///
     /// That attempt may be a retry within the same call, as after a failover. Always false without a request id of the
-    /// caller's own, and from nodes of release 0.3. Receipts that differ only in this are equal.
+    /// caller's own. Receipts that differ only in this are equal.
     public var isReplayed: Bool {
         get { replay.isSet }
         set { replay.isSet = newValue }
@@ -23,7 +23,11 @@ public struct Receipt<Reply: Sendable>: Sendable {
     @usableFromInline var replay: ReplayFlag
 
     /// Creates a receipt, for example in a test.
-    @inlinable public init(reply: Reply, shard: ShardID, index: LogIndex, term: Term, revision: UInt64) {
+    public init(reply: Reply, shard: ShardID, index: LogIndex, revision: UInt64) {
+        self.init(reply: reply, shard: shard, index: index, term: .zero, revision: revision)
+    }
+
+    @inlinable package init(reply: Reply, shard: ShardID, index: LogIndex, term: Term, revision: UInt64) {
         self.reply = reply
         self.shard = shard
         self.index = index

@@ -161,7 +161,7 @@ public struct RandomGenerator: RandomNumberGenerator, Sendable, Hashable {
     }
 
     /// A length of time evenly drawn from `range`.
-    public mutating func span(in range: Range<Span>) -> Span {
+    package mutating func span(in range: Range<Span>) -> Span {
         Span(nanoseconds: Int64.random(in: range.lowerBound.nanoseconds..<range.upperBound.nanoseconds, using: &self))
     }
 }

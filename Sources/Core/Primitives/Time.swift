@@ -208,3 +208,14 @@ package struct CalendarTime: Hashable, Sendable, CustomStringConvertible {
         return month == 2 ? (isLeap ? 29 : 28) : [4, 6, 9, 11].contains(month) ? 30 : 31
     }
 }
+
+extension Duration {
+    package init(_ span: Span) { self = .nanoseconds(span.nanoseconds) }
+
+    /// Whole nanoseconds; saturates at 292 years.
+    package var span: Span {
+        let (seconds, attoseconds) = components
+        let (whole, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
+        return overflow ? Span(nanoseconds: .max / 2) : Span(nanoseconds: whole + attoseconds / 1_000_000_000)
+    }
+}

@@ -3,18 +3,18 @@ public import HoldfastPrimitives
 
 /// What a client or a joining node needs for routing: members, kinds, and the shards' owners as the answering node
 /// knows them.
-public struct ClusterMap: Codable, Sendable {
-    public var cluster: UniqueID
+package struct ClusterMap: Codable, Sendable {
+    package var cluster: UniqueID
     /// The node that answered.
-    public var node: NodeID
+    package var node: NodeID
     /// The index of the newest directory entry that it has applied.
-    public var directoryIndex: UInt64
-    public var members: [Member]
-    public var kinds: [KindRecord]
+    package var directoryIndex: UInt64
+    package var members: [Member]
+    package var kinds: [KindRecord]
     /// The owner of group `n + 1`; 0 if unknown.
-    public var owners: [UInt32]
+    package var owners: [UInt32]
     /// Handlers whose effects an operator has paused.
-    public var pausedEffects: [String]
+    package var pausedEffects: [String]
     /// The nodes that recoveries have given up; nil before the first.
     package var lineage: [NodeID]?
     /// As the answering node knows them, also without a coordinator.
@@ -38,13 +38,13 @@ public struct ClusterMap: Codable, Sendable {
 
 /// Members, owners, and how far replicas are behind.
 public struct ClusterStatus: Codable, Sendable {
-    public var cluster: UniqueID
+    package var cluster: UniqueID
     /// The directory's leader, which answered.
     public var coordinator: NodeID
     public var members: [MemberState]
     public var shards: [ShardState]
     /// What each reachable member runs.
-    public var programs: [RunningKinds]
+    package var programs: [RunningKinds]
     /// Timers that were due before this, in milliseconds since 1970, wait for an operator; nil if none do.
     public var timersHeldBefore: Int64?
     /// The format that every member can read, and that the cluster writes.
@@ -99,9 +99,9 @@ public struct ClusterStatus: Codable, Sendable {
     public struct ShardState: Codable, Sendable {
         /// `counter/7`; `directory` for group 0.
         public var shard: String
-        public var group: GroupID
+        package var group: GroupID
         public var owner: NodeID?
-        public var term: Term?
+        package var term: Term?
         public var voters: [NodeID]
         public var learners: [NodeID]
         /// The nodes that should have replicas.

@@ -86,11 +86,11 @@ public struct EntityEvent: Codable, Hashable, Sendable {
 }
 
 /// An entity whose changes are reported to this process.
-public struct WatchedEntity: Hashable, Sendable {
-    public var kind: String
-    public var entity: [UInt8]
+package struct WatchedEntity: Hashable, Sendable {
+    package var kind: String
+    package var entity: [UInt8]
 
-    public init(kind: String, entity: [UInt8]) {
+    package init(kind: String, entity: [UInt8]) {
         self.kind = kind
         self.entity = entity
     }

@@ -62,15 +62,15 @@ package enum ReplicaRequest: Hashable, Sendable {
 }
 
 /// How far one replica's log goes.
-public struct ReplicaStatus: Codable, Hashable, Sendable {
-    public var term: Term
-    public var isLeader: Bool
+package struct ReplicaStatus: Codable, Hashable, Sendable {
+    package var term: Term
+    package var isLeader: Bool
     /// The oldest entry that it stores.
-    public var first: LogIndex
+    package var first: LogIndex
     /// Committed and durable here.
-    public var committed: LogIndex
+    package var committed: LogIndex
 
-    public init(term: Term, isLeader: Bool, first: LogIndex, committed: LogIndex) {
+    package init(term: Term, isLeader: Bool, first: LogIndex, committed: LogIndex) {
         self.term = term
         self.isLeader = isLeader
         self.first = first
@@ -79,16 +79,16 @@ public struct ReplicaStatus: Codable, Hashable, Sendable {
 }
 
 /// The result of reading entries.
-public struct ReplicaDigest: Codable, Hashable, Sendable {
+package struct ReplicaDigest: Codable, Hashable, Sendable {
     /// The last entry that was read; the one before the first if there was none.
-    public var index: LogIndex
+    package var index: LogIndex
     /// Its chained checksum, which is equal on every node with the same log up to there.
-    public var checksum: UInt64
-    public var bytes: Int
+    package var checksum: UInt64
+    package var bytes: Int
     /// What is wrong with the next entry; nil if nothing is.
-    public var damage: String?
+    package var damage: String?
 
-    public init(index: LogIndex, checksum: UInt64, bytes: Int, damage: String? = nil) {
+    package init(index: LogIndex, checksum: UInt64, bytes: Int, damage: String? = nil) {
         self.index = index
         self.checksum = checksum
         self.bytes = bytes
@@ -110,15 +110,15 @@ public struct RebuildReport: Codable, Hashable, Sendable {
 }
 
 /// A shard's last entry when its owner paused commands for a backup.
-public struct FencePoint: Codable, Hashable, Sendable {
-    public var index: LogIndex
-    public var term: Term
+package struct FencePoint: Codable, Hashable, Sendable {
+    package var index: LogIndex
+    package var term: Term
     /// The chained checksum at `index`.
-    public var checksum: UInt64
+    package var checksum: UInt64
     /// When commands resume: the messages that the shard had sent and not seen arrive. Nil for none, and before 0.6.0.
     package var messages: Int?
 
-    public init(index: LogIndex, term: Term, checksum: UInt64) {
+    package init(index: LogIndex, term: Term, checksum: UInt64) {
         self.index = index
         self.term = term
         self.checksum = checksum

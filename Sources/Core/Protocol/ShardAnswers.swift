@@ -65,13 +65,13 @@ public struct SuspendedTimers: Codable, Hashable, Sendable {
 }
 
 /// The kinds that a member's program runs, as far as the coordinator knows.
-public struct RunningKinds: Codable, Hashable, Sendable {
-    public var node: NodeID
-    public var kinds: [Version]
+package struct RunningKinds: Codable, Hashable, Sendable {
+    package var node: NodeID
+    package var kinds: [Version]
 
-    public struct Version: Codable, Hashable, Sendable {
-        public var kind: String
-        public var version: UInt32
+    package struct Version: Codable, Hashable, Sendable {
+        package var kind: String
+        package var version: UInt32
         /// How the program differs from the one that serves under the same version.
         package var problem: String?
 

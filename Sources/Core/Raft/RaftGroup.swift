@@ -103,8 +103,8 @@ public struct RaftGroup: Sendable {
         group: GroupID, node: NodeID, restored: RestoredLog, settings: RaftSettings, seed: UInt64, now: Instant
     ) {
         precondition(
-            settings.electionTimeout > .zero && settings.hintedElectionDelay > .zero
-                && settings.heartbeatInterval > .zero,
+            settings.electionSpan > .zero && settings.hintedElectionDelay > .zero
+                && settings.heartbeatSpan > .zero,
             "a time of \(settings) is not positive")
         self.group = group
         self.node = node
@@ -299,27 +299,35 @@ extension Message {
 /// Times and limits of a group, equal on every node of a cluster.
 public struct RaftSettings: Hashable, Sendable {
     /// How often a leader sends a message even if there is nothing new.
-    public var heartbeatInterval: Span = .milliseconds(100)
+    public var heartbeatInterval: Duration {
+        get { Duration(heartbeatSpan) }
+        set { heartbeatSpan = newValue.span }
+    }
+    package var heartbeatSpan: Span = .milliseconds(100)
     /// A follower without a leader campaigns after a random time in [election, 2 × election). Voters keep a leader that
     /// sent a message within this time, and a leader without a quorum for this time steps down.
-    public var electionTimeout: Span = .milliseconds(600)
+    public var electionTimeout: Duration {
+        get { Duration(electionSpan) }
+        set { electionSpan = newValue.span }
+    }
+    package var electionSpan: Span = .milliseconds(600)
     /// If the leader's process is probably gone, a follower campaigns after a random time below this.
-    public var hintedElectionDelay: Span = .milliseconds(40)
+    package var hintedElectionDelay: Span = .milliseconds(40)
     /// Entries of one append message.
-    public var appendEntriesMax = 1_024
+    package var appendEntriesMax = 1_024
     /// Payload bytes of one append message; one larger entry is still sent.
-    public var appendBytesMax = 1 << 20
+    package var appendBytesMax = 1 << 20
     /// Bytes sent to one follower and not yet acknowledged.
-    public var inFlightBytesMax = 8 << 20
+    package var inFlightBytesMax = 8 << 20
     /// Append messages sent to one follower and not yet acknowledged.
-    public var inFlightMessagesMax = 64
+    package var inFlightMessagesMax = 64
     /// Payload bytes of entries that a leader keeps in memory for followers that are a little behind; other members
     /// keep at most 32 KiB. Entries that are not yet applied or durable are always kept.
-    public var windowBytesMax = 1 << 20
+    package var windowBytesMax = 1 << 20
     /// Payload bytes of proposals that are not committed yet; beyond it `propose` returns `.overloaded`.
-    public var uncommittedBytesMax = 16 << 20
+    package var uncommittedBytesMax = 16 << 20
     /// A learner can be promoted when it is at most this many entries behind.
-    public var promotionLagMax = 1_024
+    package var promotionLagMax = 1_024
 
     /// Rules broken by a test; empty otherwise.
     package var broken: BrokenRules = []

@@ -15,7 +15,7 @@ public import HoldfastPrimitives
 /// Calling a non-mutating method may copy all fields, more than a kilobyte. So short methods on a command's path are
 /// always inlined, and long ones are `mutating`.
 public struct ShardMachine: Sendable {
-    public private(set) var runtime: KindRuntime
+    package private(set) var runtime: KindRuntime
     public let settings: ShardSettings
     /// The newest entry applied.
     public internal(set) var applied: LogIndex
@@ -104,7 +104,7 @@ public struct ShardMachine: Sendable {
     public var deferred: Set<[UInt8]> = []
 
     /// - Throws: if `restored.meta` is malformed.
-    public init(runtime: KindRuntime, settings: ShardSettings, restored: RestoredShard) throws(MalformedBytes) {
+    package init(runtime: KindRuntime, settings: ShardSettings, restored: RestoredShard) throws(MalformedBytes) {
         self.init(runtime: runtime, settings: settings, try ParsedShard(restored))
     }
 
@@ -143,7 +143,7 @@ public struct ShardMachine: Sendable {
     }
 
     /// The program now runs a kind that it lacked before. Entities are read when they are needed.
-    public mutating func begin(_ runtime: KindRuntime) {
+    package mutating func begin(_ runtime: KindRuntime) {
         if self.runtime.isAbsent { self.runtime = runtime }
         compareCode()
     }

@@ -1,11 +1,11 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// Limits of a shard's state machine. A program may set them for each node on its own.
 public struct ShardSettings: Hashable, Sendable {
     /// Unacknowledged replies of one session. Beyond it, its requests are refused as overload.
-    public var sessionRepliesMax = 4_096
+    package var sessionRepliesMax = 4_096
     /// Bytes of unacknowledged replies of one session. Beyond it, its requests are refused as overload.
-    public var sessionReplyBytesMax = 8 << 20
+    package var sessionReplyBytesMax = 8 << 20
     /// With this many keys remembered, commands with new keys are refused as overload.
     public var keysMax = 100_000_000
     /// With this many open messages to one kind, or effects for one handler, commands that add to them are refused.
@@ -13,14 +13,14 @@ public struct ShardSettings: Hashable, Sendable {
     /// With this many open timers, commands that add to them are refused.
     public var timersMax = 1_000_000
     /// Results of key lookups kept in memory.
-    public var cachedKeysMax = 4_096
+    package var cachedKeysMax = 4_096
     /// Up to this size, a checkpoint takes no longer to write than a large batch of commands, so it is not sliced.
     package var (smallCheckpointRows, smallCheckpointBytes) = (1_024, 1 << 20)
     /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the steps
     /// that move all of a shard's entities in memory, such as when its table grows.
-    public var cleanEntitiesMax = 1 << 20
+    package var cleanEntitiesMax = 1 << 20
     /// The approximate bytes of their ids and JSON.
-    public var cleanBytesMax = 1 << 30
+    package var cleanBytesMax = 1 << 30
     /// A shard keeps this many slots of evicted entities for reuse, or as many as it has entities in memory.
     package var spareSlotsMax = 1_024
     /// Commands cannot grow a state's JSON beyond this, as a node does nothing else while it loads one. Only a shard's
@@ -56,9 +56,9 @@ extension ShardSettings {
     ///
     /// A shard's owner sets this time for the shard, unless a longer one was set before. The shard keeps it when the
     /// setting is removed. For one kind, use `entities(_:shards:rememberKeysFor:)` or `holdfast kinds set`.
-    public var keysRememberedFor: Span {
-        get { requestedKeyWindow ?? Memory().keysFor }
-        set { requestedKeyWindow = newValue }
+    public var keysRememberedFor: Duration {
+        get { Duration(requestedKeyWindow ?? Memory().keysFor) }
+        set { requestedKeyWindow = newValue.span }
     }
 
     /// `keysRememberedFor` as the owners set it; nil for the default.

@@ -23,7 +23,7 @@ extension ClusterAccess {
     package var ignoringCancellation: some ClusterAccess { UncancelledAccess(base: self) }
 }
 
-private struct UncancelledAccess: ClusterAccess {
+private struct UncancelledAccess: RequestSender {
     let base: any ClusterAccess
 
     func perform(_ request: Request, timeout: Duration) async -> Response {

@@ -1,7 +1,7 @@
 internal import HoldfastDirectory
 public import HoldfastEntities
 internal import HoldfastPrimitives
-public import HoldfastProtocol
+package import HoldfastProtocol
 package import HoldfastTransport
 public import Logging
 internal import NIOCore
@@ -18,7 +18,7 @@ internal import Tracing
 /// try await counters["alice"].send(Counter.Increment(by: 10))
 /// await cluster.close()
 /// ```
-public final class Cluster: ClusterAccess, Service {
+public final class Cluster: ClusterAccess, RequestSender, Service {
     private let loop: any EventLoop
     let core: NIOLoopBound<ClusterLoop>
     /// The tracer that was bootstrapped when the connection was made.
@@ -30,7 +30,7 @@ public final class Cluster: ClusterAccess, Service {
     /// The thread of the connections. Tasks with this executor preference (`withTaskExecutorPreference`) call the
     /// cluster without switching threads, which saves much of a call's time. While such a task computes, nothing is
     /// sent or received.
-    public let executor: any TaskExecutor
+    package let executor: any TaskExecutor
 
     private init(loop: any EventLoop, core: NIOLoopBound<ClusterLoop>, certificates: CertificateWatch?) {
         self.certificates = certificates
@@ -125,7 +125,10 @@ public final class Cluster: ClusterAccess, Service {
         return EntityCollection(channel: self, timeout: timeout)
     }
 
-    public func perform(_ request: Request, timeout: Duration) async -> Response {
+    /// The connection to the cluster, which only Holdfast can use.
+    public var requestChannel: RequestChannel { RequestChannel(self) }
+
+    package func perform(_ request: Request, timeout: Duration) async -> Response {
         guard let tracer else { return await untraced(request, timeout: timeout) }
         return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout) }
     }

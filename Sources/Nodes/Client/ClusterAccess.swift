@@ -1,4 +1,4 @@
-public import HoldfastDirectory
+package import HoldfastDirectory
 public import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
@@ -6,11 +6,8 @@ public import HoldfastProtocol
 
 /// The common interface of a node and a client: entities, members, and the cluster's state.
 public protocol ClusterAccess: Sendable {
-    /// Sends one request, and retries it under one request id until the timeout. The typed calls, the gateway and the
-    /// command line use it.
-    ///
-    /// Cancelling the task ends a read, but not a request that changes something.
-    func perform(_ request: Request, timeout: Duration) async -> Response
+    /// The connection to the cluster, which only Holdfast can create and use.
+    var requestChannel: RequestChannel { get }
     /// The entities of a kind. A node runs the kind from now on; the first call in the cluster fixes its number of
     /// shards.
     func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E>
@@ -98,7 +95,7 @@ extension ClusterAccess {
     }
 
     /// Members, kinds and owners as one node knows them.
-    public func clusterMap(timeout: Duration = .seconds(10)) async throws(Failure) -> ClusterMap {
+    package func clusterMap(timeout: Duration = .seconds(10)) async throws(Failure) -> ClusterMap {
         try await document(.shardMap, timeout)
     }
 
@@ -120,7 +117,7 @@ extension ClusterAccess {
 
     /// Changes the directory; returns the resulting map. Its retries take effect once.
     /// - Throws: the code `outcome-unknown` if the change may have been made; it is safe to repeat.
-    public func change(_ command: DirectoryCommand, timeout: Duration = .seconds(10)) async throws(Failure)
+    package func change(_ command: DirectoryCommand, timeout: Duration = .seconds(10)) async throws(Failure)
         -> ClusterMap
     {
         let change = DirectoryRequest.change(DirectoryChange(command, request: .random()))

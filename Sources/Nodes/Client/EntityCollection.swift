@@ -1,7 +1,7 @@
 public import HoldfastEntities
 internal import HoldfastJSON
-public import HoldfastPrimitives
-public import HoldfastProtocol
+package import HoldfastPrimitives
+package import HoldfastProtocol
 
 /// The entities of one kind, on whatever node.
 ///
@@ -11,7 +11,7 @@ public import HoldfastProtocol
 /// let balance = try await counters["alice"].ask(Counter.Balance())
 /// ```
 public struct EntityCollection<E: Entity>: Sendable {
-    let channel: any ClusterAccess
+    let channel: any RequestSender
     /// How long a command or query may take, retries included.
     public var timeout: Duration
     /// Set by `waiting(upTo:)`.
@@ -22,7 +22,7 @@ public struct EntityCollection<E: Entity>: Sendable {
     var matchesKeyOnly = false
 
     package init(channel: any ClusterAccess, timeout: Duration) {
-        self.channel = channel
+        self.channel = channel.requestChannel.sender
         self.timeout = timeout
     }
 
@@ -80,7 +80,7 @@ public struct EntityCollection<E: Entity>: Sendable {
 @dynamicMemberLookup
 public struct EntityReference<E: Entity>: Sendable {
     let bytes: [UInt8]
-    let channel: any ClusterAccess
+    let channel: any RequestSender
     let timeout: Duration
     /// Set by `waiting(upTo:)`.
     var flowLimit: Duration?
@@ -233,7 +233,7 @@ extension EntityReference where E: CallableEntity {
 extension RequestID {
     /// A free-form key.
     /// - Throws: `.malformed` unless it is 1 to 255 bytes without control characters.
-    public init(key: String) throws(Failure) {
+    package init(key: String) throws(Failure) {
         let bytes = Array(key.utf8)
         guard Limits.requestKeyBytes.contains(bytes.count) else {
             throw Failure(
@@ -249,7 +249,7 @@ extension RequestID {
 
 extension CommandResponse {
     /// Interprets a raw answer to a command of `kind`.
-    public init(_ response: Response, kind: String) {
+    package init(_ response: Response, kind: String) {
         switch response {
         case .committed(let committed):
             var receipt = Receipt(

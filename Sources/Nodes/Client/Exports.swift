@@ -1,13 +1,9 @@
 // Importing the client also gives the model of entities, JSON, and the types in the client's signatures.
 //
-// A type that is listed here hides types of the same name in an application's other imports. Common names therefore
-// belong in `PrefixedNames.swift`.
+// A type that is listed here hides types of the same name in an application's other imports.
 @_exported public import HoldfastEntities
 
-@_exported public import enum HoldfastDirectory.DirectoryCommand
-@_exported public import struct HoldfastDirectory.KindRecord
 @_exported public import enum HoldfastDirectory.MemberStatus
-@_exported public import struct HoldfastDirectory.NodeAddress
 // For types with their own JSON code.
 @_exported public import protocol HoldfastJSON.DirectJSON
 @_exported public import struct HoldfastJSON.JSONError
@@ -16,12 +12,7 @@
 @_exported public import struct HoldfastJSON.JSONReader
 @_exported public import enum HoldfastJSON.JSONValue
 @_exported public import struct HoldfastJSON.JSONWriter
-@_exported public import struct HoldfastPrimitives.GroupID
 @_exported public import struct HoldfastPrimitives.LogIndex
 @_exported public import struct HoldfastPrimitives.NodeID
 @_exported public import struct HoldfastPrimitives.RandomGenerator
-@_exported public import struct HoldfastProtocol.ClusterMap
 @_exported public import struct HoldfastProtocol.ClusterStatus
-@_exported public import struct HoldfastProtocol.EntityCommand
-@_exported public import struct HoldfastProtocol.EntityQuery
-@_exported public import struct HoldfastProtocol.RunningKinds

@@ -40,7 +40,7 @@ extension JSONError: LocalizedError {
 
 extension DirectoryRefusal: LocalizedError {
     /// The same as `description`.
-    public var errorDescription: String? { description }
+    package var errorDescription: String? { description }
 }
 
 extension TransportError: LocalizedError {

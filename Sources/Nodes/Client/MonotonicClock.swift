@@ -53,12 +53,3 @@ private struct ClockOffset: @unchecked Sendable {
         return isOver ? (offset > 0 ? .max : .min) : sum
     }
 }
-
-extension Duration {
-    /// Whole nanoseconds; saturates at 292 years.
-    package var span: Span {
-        let (seconds, attoseconds) = components
-        let (whole, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-        return overflow ? Span(nanoseconds: .max / 2) : Span(nanoseconds: whole + attoseconds / 1_000_000_000)
-    }
-}

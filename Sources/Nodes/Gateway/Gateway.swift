@@ -117,7 +117,7 @@ public final class Gateway: Service {
 }
 
 /// What a gateway needs from its node.
-protocol GatewayBackend: ClusterAccess {
+protocol GatewayBackend: RequestSender {
     /// Sends several requests at once.
     func perform(together calls: [NodeCall])
     /// Sends one request within the current task's span.

@@ -69,7 +69,8 @@ struct LoadTable: Sendable {
 
     /// The loads of any kind with a number of lines in this range.
     func loads(ofLines lines: Range<Int>) async throws -> [Load] {
-        try await loads(matching: "state->>'$.plan.content.lines' BETWEEN \(lines.lowerBound) AND \(lines.upperBound - 1)")
+        try await loads(
+            matching: "state->>'$.plan.content.lines' BETWEEN \(lines.lowerBound) AND \(lines.upperBound - 1)")
     }
 
     /// The loads of the same lines, without keys or with keys that were made.
@@ -95,7 +96,7 @@ struct LoadTable: Sendable {
     func keyWindow() async throws -> Duration {
         try await patiently { () async throws(Failure) in
             var seconds = Int64.max
-            for (_, code) in await shards.codes() { seconds = min(seconds, try code.get().keys?.rememberSeconds ?? 0) }
+            for (_, code) in await shards.codes() { seconds = min(seconds, try code.get().keys.rememberSeconds) }
             return .seconds(seconds)
         }
     }

@@ -1,23 +1,23 @@
 internal import HoldfastDirectory
 package import HoldfastEngine
-public import HoldfastEntities
+package import HoldfastEntities
 internal import HoldfastJSON
-public import HoldfastPrimitives
-public import HoldfastProtocol
-public import HoldfastRaft
+package import HoldfastPrimitives
+package import HoldfastProtocol
+package import HoldfastRaft
 internal import HoldfastShards
 
 /// Requests about one node's replica of a group, for backups and checks.
 extension ClusterAccess {
     /// How far the node's log of the group goes.
-    public func replicaStatus(
+    package func replicaStatus(
         of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> ReplicaStatus {
         try await ask(group, node, .status, timeout).decoded()
     }
 
     /// Committed entries `from...through`, or as many of them as fit in a page.
-    public func entries(
+    package func entries(
         of group: GroupID, on node: NodeID, from: LogIndex, through: LogIndex, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> [Entry] {
         try await ask(group, node, .entries(from: from, through: through), timeout).decoded(
@@ -26,7 +26,7 @@ extension ClusterAccess {
     }
 
     /// The node reads and verifies entries `from...through`, or the first of them, on its disk.
-    public func digest(
+    package func digest(
         of group: GroupID, on node: NodeID, from: LogIndex, through: LogIndex, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> ReplicaDigest {
         try await ask(group, node, .digest(from: from, through: through), timeout).decoded()
@@ -42,7 +42,7 @@ extension ClusterAccess {
     }
 
     /// The node's newest durable checkpoint of the group: its log position, and `ShardCheckpoint.encoded()`.
-    public func checkpoint(
+    package func checkpoint(
         of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> (point: SnapshotPoint, bytes: [UInt8]) {
         var page = try await checkpointPage(of: group, on: node, after: nil, timeout: timeout)
@@ -68,7 +68,7 @@ extension ClusterAccess {
 
     /// The shard's owner pauses commands briefly, so that a backup has all shards as of one moment.
     /// - Returns: the shard's last entry, once everything answered before is committed.
-    public func fence(
+    package func fence(
         _ group: GroupID, on node: NodeID, backup: UInt64, milliseconds: UInt32, timeout: Duration
     ) async throws(Failure) -> FencePoint {
         try await ask(group, node, .fence(backup: backup, milliseconds: milliseconds), timeout).decoded()
@@ -76,7 +76,7 @@ extension ClusterAccess {
 
     /// Ends the pause that `fence` began.
     /// - Throws: `cut-broken` if the pause was interrupted.
-    public func liftFence(_ group: GroupID, on node: NodeID, backup: UInt64, timeout: Duration) async throws(Failure)
+    package func liftFence(_ group: GroupID, on node: NodeID, backup: UInt64, timeout: Duration) async throws(Failure)
         -> FencePoint
     {
         try await ask(group, node, .liftFence(backup: backup), timeout).decoded()

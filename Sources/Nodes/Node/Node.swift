@@ -3,10 +3,10 @@ internal import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastPrimitives
-public import HoldfastProtocol
+package import HoldfastProtocol
 internal import HoldfastRaft
-public import HoldfastShards
-public import HoldfastTransport
+package import HoldfastShards
+package import HoldfastTransport
 public import Logging
 internal import NIOCore
 internal import NIOPosix
@@ -20,7 +20,7 @@ internal import Synchronization
 /// try await node.waitFor(members: 2)
 /// let counters = try await node.entities(Counter.self, shards: 10)
 /// ```
-public final class Node: ClusterAccess, Service {
+public final class Node: ClusterAccess, RequestSender, Service {
     /// The node's number in its cluster.
     public let id: NodeID
     /// `host:port` that it listens on.
@@ -38,7 +38,7 @@ public final class Node: ClusterAccess, Service {
     let journal: Journal
     let configuration: NodeConfiguration
     /// Nil if the node's connections have no TLS.
-    public let security: TransportSecurity?
+    package let security: TransportSecurity?
     private let certificates: CertificateWatch?
     /// For a kind that is registered without a number of shards.
     private let defaultShards: Int
@@ -359,7 +359,10 @@ public final class Node: ClusterAccess, Service {
         }
     }
 
-    public func perform(_ request: Request, timeout: Duration) async -> Response {
+    /// The connection to the cluster, which only Holdfast can use.
+    public var requestChannel: RequestChannel { RequestChannel(self) }
+
+    package func perform(_ request: Request, timeout: Duration) async -> Response {
         await perform(request, timeout: timeout, for: nil)
     }
 
@@ -439,14 +442,14 @@ extension Node {
     public var isAlive: Bool { !watchdog.isStill }
 
     /// The kinds that this process runs, by name.
-    public func runningKinds() async -> [KindRuntime] { (try? await onLoop { $0.engine.runningKinds }) ?? [] }
+    package func runningKinds() async -> [KindRuntime] { (try? await onLoop { $0.engine.runningKinds }) ?? [] }
 
     /// Calls `body` after each commit of the entity that a replica on this node applies; on the node's event loop, so
     /// it must be short.
     ///
     /// Not called without a replica of the entity's shard on this node, nor for changes in an installed checkpoint.
     /// - Returns: ends the watch.
-    public func watch(
+    package func watch(
         _ entity: WatchedEntity, _ body: @escaping @Sendable () -> Void
     ) async -> @Sendable () -> Void {
         guard let key = try? await onLoop({ $0.watch(entity, body) }) else { return {} }
@@ -454,7 +457,7 @@ extension Node {
     }
 
     /// The node's current figures; nil if it has stopped.
-    public func measurements() async -> NodeMeasurements? {
+    package func measurements() async -> NodeMeasurements? {
         let health = journal.health
         let readers = monitor.lags.withLock { $0 }
         let refusals = gatewayRefusals.load(ordering: .relaxed)

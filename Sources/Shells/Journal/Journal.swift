@@ -129,7 +129,7 @@ public final class Journal: Sendable {
     }
 
     /// See `JournalReader.digest`.
-    public func digest(
+    package func digest(
         _ group: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int,
         completion: @escaping @Sendable (Result<ReplicaDigest, JournalError>) -> Void
     ) {

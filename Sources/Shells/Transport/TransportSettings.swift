@@ -24,7 +24,7 @@ public struct TransportSettings: Sendable {
     /// The first and the longest pause between two attempts to reach a peer.
     public var backoff = Backoff.Limits(first: .milliseconds(50), longest: .seconds(2))
     /// TLS for all connections, of nodes and of clients; nil for plain text.
-    public var security: TransportSecurity?
+    package var security: TransportSecurity?
     /// A client tries the addresses of a host in a random order, so that one which cannot serve it is not always first.
     package var shufflesAddresses = false
     /// Tests replace the system's resolver.

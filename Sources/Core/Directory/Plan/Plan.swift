@@ -1,4 +1,4 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// The coordinator's next steps towards what the directory and its rules demand; empty if there is nothing to do.
 ///
@@ -12,7 +12,7 @@ public import HoldfastPrimitives
 /// - Returns: proposals (at most one of each type except statuses), then orders, at most one for each group.
 /// - Complexity: linear in shards and reports when there is nothing to do; moves are limited by `placementsMax`. It
 ///   runs between two steps of the engine and must take far less than an election time-out.
-public func plan(_ directory: DirectoryState, _ report: ClusterReport, settings: PlanSettings) -> [Step] {
+package func plan(_ directory: DirectoryState, _ report: ClusterReport, settings: PlanSettings) -> [Step] {
     guard var planner = Planner(directory, report, settings) else { return [] }
     planner.planStatuses()
     planner.planDirectoryVoters()
@@ -85,7 +85,7 @@ struct NodeView {
         silence = report?.silence ?? .zero
         isAlive = report.map { $0.silence < settings.aliveWithin } ?? false
         isSteady = isAlive && (report.map { $0.reachableFor >= settings.steadyAfter } ?? false)
-        isLost = status.isActive && silence >= settings.replaceAfter
+        isLost = status.isActive && silence >= settings.replaceAfterSpan
         isHost = status.isActive && !isLost
         kinds = report?.kinds
     }
@@ -101,15 +101,23 @@ struct NodeView {
 /// Times and limits of the planner.
 public struct PlanSettings: Hashable, Sendable {
     /// A node with a message within this time is alive.
-    public var aliveWithin: Span = .seconds(2)
+    package var aliveWithin: Span = .seconds(2)
     /// A node silent for this long becomes `down`, and its shards get other preferred leaders.
-    public var downAfter: Span = .seconds(10)
+    public var downAfter: Duration {
+        get { Duration(downAfterSpan) }
+        set { downAfterSpan = newValue.span }
+    }
+    package var downAfterSpan: Span = .seconds(10)
     /// A node silent for this long is replaced, if there is a spare one.
-    public var replaceAfter: Span = .seconds(60)
+    public var replaceAfter: Duration {
+        get { Duration(replaceAfterSpan) }
+        set { replaceAfterSpan = newValue.span }
+    }
+    package var replaceAfterSpan: Span = .seconds(60)
     /// A node gets replicas and leaderships, and is `up` again, only after messages have arrived for this long.
-    public var steadyAfter: Span = .seconds(2)
+    package var steadyAfter: Span = .seconds(2)
     /// How long an order stays in `ClusterReport.pending` without effect.
-    public var orderPatience: Span = .seconds(5)
+    package var orderPatience: Span = .seconds(5)
     /// After a node's zone got another name, replicas move only for repairs for this long.
     package var zonePatience: Span = .seconds(600)
     /// The time over which the shards' load is measured.
@@ -119,14 +127,14 @@ public struct PlanSettings: Hashable, Sendable {
 
     /// Shards whose replicas one plan changes, and about as many whose leaders it changes. Limits the size of a
     /// directory entry and the planner's work.
-    public var placementsMax = 256
+    package var placementsMax = 256
     /// Orders under way.
-    public var ordersMax = 64
+    package var ordersMax = 64
     /// Replicas being copied, in total and to one node.
-    public var copiesMax = 16
-    public var copiesPerNodeMax = 8
+    package var copiesMax = 16
+    package var copiesPerNodeMax = 8
     /// Leadership transfers under way.
-    public var transfersMax = 8
+    package var transfersMax = 8
 
     /// Rules broken by a test; empty otherwise.
     package var broken: BrokenRules = []
@@ -135,23 +143,23 @@ public struct PlanSettings: Hashable, Sendable {
 }
 
 /// The reports that the coordinator has received recently. Kept in its memory only: a new coordinator starts empty.
-public struct ClusterReport: Hashable, Sendable {
+package struct ClusterReport: Hashable, Sendable {
     /// Sorted by node.
-    public private(set) var nodes: [NodeHealth]
+    package private(set) var nodes: [NodeHealth]
     /// Sorted by group, group 0 included. A group without a known leader is missing.
-    public private(set) var groups: [GroupReport]
+    package private(set) var groups: [GroupReport]
     /// Orders that were sent and are neither answered nor given up. These groups get no further order, and they count
     /// against the limits.
     ///
     /// Keep an order until its group's report shows a newer configuration or leader, or for
     /// `PlanSettings.orderPatience`, so that an order that cannot be carried out is not repeated in every round.
-    public var pending: [GroupOrder]
+    package var pending: [GroupOrder]
     /// The coordinator's wall clock.
     package var time = WallTime.zero
     /// From `LoadMeter`.
     package var rates: [[GroupID: Double]] = []
 
-    public init(nodes: [NodeHealth], groups: [GroupReport], pending: [GroupOrder] = []) {
+    package init(nodes: [NodeHealth], groups: [GroupReport], pending: [GroupOrder] = []) {
         self.nodes = nodes.sorted { $0.node < $1.node }
         self.groups = groups.sorted { $0.group < $1.group }
         self.pending = pending
@@ -159,16 +167,16 @@ public struct ClusterReport: Hashable, Sendable {
 }
 
 /// What the coordinator knows about a node. Its own silence is zero.
-public struct NodeHealth: Hashable, Sendable {
-    public var node: NodeID
+package struct NodeHealth: Hashable, Sendable {
+    package var node: NodeID
     /// The time since the node's last message, at most as long as this node has been the coordinator.
-    public var silence: Span
+    package var silence: Span
     /// How long messages have arrived without a gap of `PlanSettings.aliveWithin` or more.
-    public var reachableFor: Span
+    package var reachableFor: Span
     /// The kinds that its program runs; nil if not reported, which means all.
-    public var kinds: Set<String>?
+    package var kinds: Set<String>?
 
-    public init(node: NodeID, silence: Span, reachableFor: Span, kinds: Set<String>? = nil) {
+    package init(node: NodeID, silence: Span, reachableFor: Span, kinds: Set<String>? = nil) {
         self.node = node
         self.silence = silence
         self.reachableFor = reachableFor
@@ -177,24 +185,24 @@ public struct NodeHealth: Hashable, Sendable {
 }
 
 /// A leader's report of its group. The coordinator keeps the one with the highest (term, configurationIndex).
-public struct GroupReport: Hashable, Codable, Sendable {
-    public var group: GroupID
-    public var leader: NodeID
-    public var term: Term
+package struct GroupReport: Hashable, Codable, Sendable {
+    package var group: GroupID
+    package var leader: NodeID
+    package var term: Term
     /// The index of the newest configuration in the leader's log; 0 for the group's first one.
-    public var configurationIndex: LogIndex
+    package var configurationIndex: LogIndex
     /// Whether that configuration is committed and the leader may begin another change.
-    public var isSettled: Bool
+    package var isSettled: Bool
     /// Sorted.
-    public var voters: [NodeID]
+    package var voters: [NodeID]
     /// Sorted.
-    public var learners: [NodeID]
+    package var learners: [NodeID]
     /// Voters and learners whose durable log is at most `promotionLagMax` entries behind the leader's; the leader
     /// itself included. Sorted.
-    public var caughtUp: [NodeID]
-    public var commit: LogIndex
+    package var caughtUp: [NodeID]
+    package var commit: LogIndex
 
-    public init(
+    package init(
         group: GroupID, leader: NodeID, term: Term, configurationIndex: LogIndex, isSettled: Bool,
         voters: [NodeID], learners: [NodeID], caughtUp: [NodeID], commit: LogIndex = .zero
     ) {
@@ -222,7 +230,7 @@ extension Planner {
     private func nextStatus(of node: NodeView) -> MemberStatus? {
         switch node.status {
         case .joining: node.isAlive ? .up : nil
-        case .up: node.silence >= settings.downAfter ? .down : nil
+        case .up: node.silence >= settings.downAfterSpan ? .down : nil
         case .down: node.isSteady ? .up : nil
         case .leaving: isEmpty(node.id) ? .removed : nil
         case .removed: nil

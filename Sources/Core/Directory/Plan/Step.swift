@@ -1,7 +1,7 @@
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// One thing the coordinator does next.
-public enum Step: Hashable, Sendable {
+package enum Step: Hashable, Sendable {
     /// Propose this to the directory.
     case propose(DirectoryCommand)
     /// Send this to the group's leader (which may be the coordinator itself).
@@ -12,16 +12,16 @@ public enum Step: Hashable, Sendable {
 
 /// A change that a group's leader is asked to begin. Late or duplicate orders have no effect: see
 /// `validity(at:isAlive:)`.
-public struct GroupOrder: Hashable, Codable, Sendable {
-    public var group: GroupID
+package struct GroupOrder: Hashable, Codable, Sendable {
+    package var group: GroupID
     /// The node that gets the order.
-    public var leader: NodeID
+    package var leader: NodeID
     /// The leader's term and the configuration that the order assumes.
-    public var term: Term
-    public var configurationIndex: LogIndex
-    public var action: Action
+    package var term: Term
+    package var configurationIndex: LogIndex
+    package var action: Action
 
-    public enum Action: Hashable, Codable, Sendable {
+    package enum Action: Hashable, Codable, Sendable {
         case addLearner(node: NodeID)
         case promote(node: NodeID)
         /// Remove a voter or a learner. `keeping`: the number of live, caught-up voters that must remain; 0 for a
@@ -30,7 +30,7 @@ public struct GroupOrder: Hashable, Codable, Sendable {
         case transfer(to: NodeID)
     }
 
-    public init(group: GroupID, leader: NodeID, term: Term, configurationIndex: LogIndex, action: Action) {
+    package init(group: GroupID, leader: NodeID, term: Term, configurationIndex: LogIndex, action: Action) {
         self.group = group
         self.leader = leader
         self.term = term
@@ -38,7 +38,7 @@ public struct GroupOrder: Hashable, Codable, Sendable {
         self.action = action
     }
 
-    public enum Validity: String, Hashable, Sendable {
+    package enum Validity: String, Hashable, Sendable {
         case obey
         /// The group has changed since, or a change is under way.
         case stale
@@ -49,7 +49,7 @@ public struct GroupOrder: Hashable, Codable, Sendable {
 
 extension GroupOrder.Action {
     /// The node to add, promote, remove or transfer to.
-    public var node: NodeID {
+    package var node: NodeID {
         switch self {
         case .addLearner(let node), .promote(let node), .remove(let node, _), .transfer(let node): node
         }
@@ -64,7 +64,7 @@ extension GroupOrder {
     /// - Parameters:
     ///   - report: what the leader would report of its group now.
     ///   - isAlive: whether this leader has had a recent message from a node.
-    public func validity(at report: GroupReport, isAlive: (NodeID) -> Bool) -> Validity {
+    package func validity(at report: GroupReport, isAlive: (NodeID) -> Bool) -> Validity {
         guard report.group == group, report.leader == leader, report.term == term,
             report.configurationIndex == configurationIndex, report.isSettled
         else { return .stale }
@@ -96,7 +96,7 @@ extension GroupOrder {
 // One line for each step, for logs and transcripts.
 
 extension Step: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         switch self {
         case .propose(let command): "propose \(command)"
         case .order(let order): "order \(order)"
@@ -106,13 +106,13 @@ extension Step: CustomStringConvertible {
 }
 
 extension GroupOrder: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         "group \(group) at \(configurationIndex), leader \(leader) in term \(term): \(action)"
     }
 }
 
 extension GroupOrder.Action: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         switch self {
         case .addLearner(let node): "add learner \(node)"
         case .promote(let node): "promote \(node)"
@@ -124,7 +124,7 @@ extension GroupOrder.Action: CustomStringConvertible {
 }
 
 extension DirectoryCommand: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         switch self {
         case .found(let cluster, _, let name, let address, _, _): "found \(cluster) as '\(name)' at \(address)"
         case .join(let file, let name, let address, let startCounter, _):

@@ -227,9 +227,9 @@ extension Engine {
 
     /// From now on `EngineOutputs.changes` reports this entity's commits, where this node has a replica of its shard.
     /// An empty id stands for all entities of the kind.
-    public func watch(_ entity: WatchedEntity) { watches.entities.insert(entity) }
+    package func watch(_ entity: WatchedEntity) { watches.entities.insert(entity) }
 
-    public func unwatch(_ entity: WatchedEntity) { watches.entities.remove(entity) }
+    package func unwatch(_ entity: WatchedEntity) { watches.entities.remove(entity) }
 
     func reportChange(of entity: [UInt8], in replica: Replica) {
         let entity = WatchedEntity(kind: replica.kind, entity: entity)

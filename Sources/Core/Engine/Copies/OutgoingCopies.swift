@@ -174,7 +174,7 @@ struct OutgoingCopies {
         for peer in keptLog.followers {
             // A follower may fall silent briefly while it installs the checkpoint.
             guard let follower = progress.first(where: { $0.node == peer }), let heard = peers.lastHeard(from: peer),
-                now - heard < settings.plan.downAfter
+                now - heard < settings.plan.downAfterSpan
             else {
                 actions += release(peer)
                 continue

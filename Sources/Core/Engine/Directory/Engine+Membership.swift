@@ -1,4 +1,4 @@
-public import HoldfastDirectory
+package import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
@@ -11,7 +11,7 @@ extension Engine {
     // MARK: Announcing
 
     /// Makes this node the first of a new cluster. Called once in a cluster's life, with a blank file.
-    public func found(name: String, address: NodeAddress) {
+    package func found(name: String, address: NodeAddress) {
         createDirectory(name: name, configuration: Configuration(voters: [node]))
         membership.announceFounding(name: name, address: address)
     }
@@ -27,7 +27,7 @@ extension Engine {
     }
 
     /// Reports to the directory that this node's process has started; repeated until the directory knows.
-    public func announceStart(address: NodeAddress) { membership.announceStart(address: address) }
+    package func announceStart(address: NodeAddress) { membership.announceStart(address: address) }
 
     /// Call it with each tick.
     func announce() {

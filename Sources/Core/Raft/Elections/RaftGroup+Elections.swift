@@ -17,7 +17,7 @@ extension RaftGroup {
     }
 
     mutating func armElection(_ now: Instant) {
-        electionDeadline = now + random.span(in: settings.electionTimeout..<settings.electionTimeout * 2)
+        electionDeadline = now + random.span(in: settings.electionSpan..<settings.electionSpan * 2)
     }
 
     /// A short random delay, so that two candidates do not collide repeatedly.
@@ -156,7 +156,7 @@ extension RaftGroup {
         startedReads.removeAll()
         transfer = nil
         armLeader(now)
-        heartbeatDeadline = now + settings.heartbeatInterval
+        heartbeatDeadline = now + settings.heartbeatSpan
         termStart = log.last.index.next
         append(.empty, [], into: &outputs)
         for slot in peers.indices { sendEntries(slot, into: &outputs) }
@@ -241,7 +241,7 @@ extension RaftGroup {
     private func isSticky(to candidate: NodeID, now: Instant) -> Bool {
         if role == .leader { return true }
         guard role == .follower, let leader, leader != candidate else { return false }
-        return isQuiescent || now - leaderContactAt < settings.electionTimeout
+        return isQuiescent || now - leaderContactAt < settings.electionSpan
     }
 
     mutating func receive(_ response: VoteResponse, from: NodeID, now: Instant, into outputs: inout Outputs) {

@@ -37,7 +37,7 @@ extension RaftGroup {
     }
 
     private mutating func beginQuorumPeriod(_ now: Instant) {
-        quorumDeadline = now + settings.electionTimeout
+        quorumDeadline = now + settings.electionSpan
         for slot in peers.indices {
             peers[slot].wasActive = peers[slot].isActive
             peers[slot].isActive = false
@@ -54,7 +54,7 @@ extension RaftGroup {
     // MARK: Heartbeats
 
     private mutating func heartbeat(now: Instant, into outputs: inout Outputs) {
-        heartbeatDeadline = now + settings.heartbeatInterval
+        heartbeatDeadline = now + settings.heartbeatSpan
         let quiesces = canQuiesce
         for slot in peers.indices where !(quiesces && peers[slot].isLost) {
             sendHeartbeat(slot, isQuiescent: quiesces, into: &outputs)

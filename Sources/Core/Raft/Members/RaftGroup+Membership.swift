@@ -140,7 +140,7 @@ extension RaftGroup {
         }
         wake(now)
         if !areTimersArmed { armLeader(now) }
-        transfer = Transfer(target: target, deadline: now + settings.electionTimeout)
+        transfer = Transfer(target: target, deadline: now + settings.electionSpan)
         sendEntries(slot, into: &outputs)
         finishTransfer(slot, into: &outputs)
     }

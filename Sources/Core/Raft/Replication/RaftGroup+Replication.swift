@@ -10,7 +10,7 @@ extension RaftGroup {
         if !areTimersArmed {
             armLeader(now)
             // The messages below replace the next heartbeat.
-            heartbeatDeadline = now + settings.heartbeatInterval
+            heartbeatDeadline = now + settings.heartbeatSpan
         }
         let begins = startReadRound(into: &outputs)
         var shared = SharedBatch()
@@ -22,7 +22,7 @@ extension RaftGroup {
             // Only a heartbeat reveals a lost message, or gets an answer from a peer whose disk is slow.
             if count == 0 || !hasAcknowledgedAll || peers[slot].flow != .replicate { replacesHeartbeat = false }
         }
-        if replacesHeartbeat { heartbeatDeadline = now + settings.heartbeatInterval }
+        if replacesHeartbeat { heartbeatDeadline = now + settings.heartbeatSpan }
     }
 
     /// The entries of the last message, shared by peers that are equally far.

@@ -3,15 +3,15 @@ package import HoldfastJSON
 import HoldfastPrimitives
 
 /// A type-erased kind of entity: what a shard needs to decide, apply, query and store.
-public struct KindRuntime: Sendable {
-    public let name: String
+package struct KindRuntime: Sendable {
+    package let name: String
     /// The version of the program's code for the kind; recorded with each decision.
-    public let version: UInt32
+    package let version: UInt32
     /// The stable names of the commands and queries that clients may send, as listed.
-    public let commands: [String]
-    public let queries: [String]
+    package let commands: [String]
+    package let queries: [String]
     /// The type itself, for descriptions.
-    public let entity: any Entity.Type
+    package let entity: any Entity.Type
     /// Converts events of earlier versions.
     package let upcasts: Upcasts
     /// The entity before its first event.
@@ -24,7 +24,7 @@ public struct KindRuntime: Sendable {
     /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost.
     package var isBuiltIn = false
     /// Whether states without a version can be used, as the kind has never changed.
-    public let isSteady: Bool
+    package let isSteady: Bool
     let timersBeforeCommands: [String]
     /// Decodes what `encoded()` gave.
     let decodeState: @Sendable ([UInt8]) throws(Unreadable) -> any EntityValue
@@ -40,7 +40,7 @@ public struct KindRuntime: Sendable {
     package typealias MissedHandler = @Sendable (_ followUp: String, _ message: String, _ field: String?) -> Void
 
     /// Traps if the kind's name is malformed.
-    public init<E: Entity>(_ type: E.Type) { self.init(type, reportUnread: nil) }
+    package init<E: Entity>(_ type: E.Type) { self.init(type, reportUnread: nil) }
 
     /// - Parameters:
     ///   - reportUnread: called, on any thread, whenever a state is made from data of an earlier version that has an
@@ -120,12 +120,12 @@ public struct KindRuntime: Sendable {
 
     /// For a kind that the program does not run, or not yet: the node stores the shard's log and votes, and reads
     /// nothing of its entities.
-    public init(absent name: String) {
+    package init(absent name: String) {
         self.init(AbsentEntity.self, name: name, version: 0)
     }
 
     /// Versions begin at 1.
-    public var isAbsent: Bool { version == 0 }
+    package var isAbsent: Bool { version == 0 }
 
     /// The names of the state's members; nil if they are not known.
     package var stateMembers: [String]? { (entity as? any SteadyEntity.Type)?.stateMembers ?? form?.stateMembers }
@@ -159,16 +159,16 @@ public struct UnreadableEvent: Sendable {
 
 extension KindRuntime {
     /// The number of events in a JSON array; nil if it is not an array. Does not parse the events.
-    public static func count(ofEvents events: [UInt8]) -> Int? { EventArray.count(events) }
+    package static func count(ofEvents events: [UInt8]) -> Int? { EventArray.count(events) }
 
     /// The first event of a run that the kind cannot read; nil if it can read all. Applies nothing.
-    public func unreadable(in run: EventRun) -> UnreadableEvent? { findUnreadable(run) }
+    package func unreadable(in run: EventRun) -> UnreadableEvent? { findUnreadable(run) }
 
     /// Whether this program's code version made a stored state, as far as known.
-    public func isOwn(_ stored: StoredState) -> Bool { stored.version.map { $0 == version } ?? isSteady }
+    package func isOwn(_ stored: StoredState) -> Bool { stored.version.map { $0 == version } ?? isSteady }
 
     /// A state of an earlier version, converted by the author's `upgrade`, as JSON; nil if that has no result for it.
-    public func upgraded(_ stored: StoredState) -> [UInt8]? {
+    package func upgraded(_ stored: StoredState) -> [UInt8]? {
         try? upgradeState(stored.state, stored.version ?? 1)?.encoded()
     }
 }
@@ -185,7 +185,7 @@ public struct EntityReplay: Sendable {
     private var value: any ReplayedState
     public private(set) var revision: UInt64 = 0
 
-    public init(_ runtime: KindRuntime) {
+    package init(_ runtime: KindRuntime) {
         kind = runtime.name
         value = runtime.replay()
     }
@@ -217,7 +217,7 @@ public struct EntityReplay: Sendable {
     }
 
     /// Whether a stored state is equal: in its bytes, or, as older programs may write it differently, after decoding.
-    public func isSame(as stored: [UInt8], of runtime: KindRuntime) -> Bool {
+    package func isSame(as stored: [UInt8], of runtime: KindRuntime) -> Bool {
         guard let own = try? value.encoded() else { return false }
         return own == stored || own == (try? runtime.decodeState(stored).encoded())
     }

@@ -166,7 +166,7 @@ extension ShardMachine {
             }
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
             if revision > (last?.revision ?? 0), !TagErasure.isName(entity) { revision += 1 }
-            // Release 0.4.0 lets this erasure replace what is left of the last one, so it must cover that too.
+            // This erasure also covers whatever is left of the last one.
             let first = [traces.first, last?.index.rawValue].compactMap { $0 }.max()
             var erasure = Erasure(
                 entity: hash, pepper: pepper, revision: revision, entries: Erasure.differences(entries), keys: keys,

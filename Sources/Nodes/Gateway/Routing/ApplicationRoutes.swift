@@ -172,7 +172,7 @@ extension AnyCommandError {
 }
 
 /// The cluster for one request's handler: names the caller in its commands, and notes whether any took effect.
-private final class HandlerCluster: ClusterAccess {
+private final class HandlerCluster: RequestSender {
     let backend: any GatewayBackend
     let caller: String?
     let traceparent: Traceparent?

@@ -1,26 +1,26 @@
-public import HoldfastEngine
-public import HoldfastPrimitives
+package import HoldfastEngine
+package import HoldfastPrimitives
 package import HoldfastProtocol
-public import HoldfastTransport
+package import HoldfastTransport
 
 /// A node's counters, since its start, and measurements.
-public struct NodeMeasurements: Sendable {
+package struct NodeMeasurements: Sendable {
     /// The node's number.
-    public var node: NodeID
+    package var node: NodeID
     /// Groups, callers and peers.
-    public var engine: EngineHealth
+    package var engine: EngineHealth
     /// Connections.
-    public var transport: TransportStatistics
+    package var transport: TransportStatistics
     /// Clients connected on the cluster's own protocol.
-    public var clients: Int
+    package var clients: Int
     /// From passing a batch to the journal until it is durable, in nanoseconds.
-    public var journalLatency: Histogram
+    package var journalLatency: Histogram
     /// The size of SQLite's write-ahead log.
-    public var walBytes: Int
+    package var walBytes: Int
     /// Whether a long read prevents the write-ahead log from being reused.
-    public var isWALHeld = false
+    package var isWALHeld = false
     /// Free space on the journal's disk; `.max` if unknown.
-    public var freeBytes: UInt64
+    package var freeBytes: UInt64
     /// Those of the whole cluster.
     package var problems: [Problem] = []
     /// The read models that this node writes and, on the coordinator, the consumers.

@@ -252,7 +252,10 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             status = try await runShell(command, input: Self.bytes(of: lines))
             if status == .code(0) { session.markProcessed() } else { session.repeatDelivery() }
         }
-        guard status != .code(0) else { return backoff.reset() }
+        guard status != .code(0) else {
+            backoff = Self.commandBackoff
+            return
+        }
         let pause = backoff.nextPause()
         StandardError.line(
             "The command ended with \(status): its events (\(lines.count)) are not acknowledged, and it "

@@ -268,11 +268,11 @@ extension Setting {
             "How long a stopping node may take to transfer the leadership of its shards to other nodes."),
         Setting(
             "heartbeat-interval-milliseconds", \.heartbeatIntervalMilliseconds, time, "ms",
-            sets: \.node.engine.raft.heartbeatInterval.wholeMilliseconds,
+            sets: \.node.engine.raft.heartbeatInterval.inMilliseconds,
             "The time between a leader's heartbeats. It must be at most half of the election timeout."),
         Setting(
             "election-timeout-milliseconds", \.electionTimeoutMilliseconds, time, "ms",
-            sets: \.node.engine.raft.electionTimeout.wholeMilliseconds,
+            sets: \.node.engine.raft.electionTimeout.inMilliseconds,
             """
             How long a follower waits to hear from its leader before it starts an election. The actual wait is a \
             random time between this value and twice this value. A value above the default also makes the node \
@@ -367,16 +367,9 @@ extension Duration {
         get { Int(components.seconds) }
         set { self = .seconds(newValue) }
     }
-}
 
-extension Span {
-    fileprivate var wholeSeconds: Int {
-        get { Int(milliseconds / 1_000) }
-        set { self = .seconds(Int64(newValue)) }
-    }
-
-    fileprivate var wholeMilliseconds: Int {
-        get { Int(milliseconds) }
-        set { self = .milliseconds(Int64(newValue)) }
+    fileprivate var inMilliseconds: Int {
+        get { Int(wholeMilliseconds) }
+        set { self = .milliseconds(newValue) }
     }
 }

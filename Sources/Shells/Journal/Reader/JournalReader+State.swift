@@ -1,6 +1,6 @@
 public import HoldfastEngine
 public import HoldfastPrimitives
-public import HoldfastProtocol
+package import HoldfastProtocol
 public import HoldfastRaft
 public import HoldfastShards
 
@@ -247,7 +247,7 @@ extension JournalReader {
     /// but at least one entry.
     ///
     /// - Returns: the checksum that the last entry has; reports damage instead of throwing it.
-    public func digest(
+    package func digest(
         _ id: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int
     ) throws(JournalError) -> ReplicaDigest {
         precondition(from > .zero, "entries from index 0 of group \(id)")

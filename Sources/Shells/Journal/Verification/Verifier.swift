@@ -1,7 +1,7 @@
 import HoldfastEngine
 import HoldfastEntities
 package import HoldfastPrimitives
-public import HoldfastShards
+package import HoldfastShards
 import Synchronization
 
 extension JournalReader {
@@ -16,7 +16,7 @@ extension JournalReader {
     /// - Throws: only if the file is unreadable; problems in it are part of the result.
     /// - Complexity: one pass over the file, and one over its pages. Beyond 400,000 entities, the rows of the
     ///   other shards are read once more.
-    public func verify(
+    package func verify(
         replaying kinds: [KindRuntime]? = nil, progress: @escaping (Int64) -> Void = { _ in }
     ) throws(JournalError) -> Verification {
         let structure = Mutex<Result<[String], JournalError>>(.success([]))

@@ -13,11 +13,11 @@ internal import Synchronization
 /// Nodes and clients present a certificate of the cluster's CA (TLS 1.3). The dialing side checks that the certificate
 /// names the host that it dialed. A node that another one dials checks that the certificate names the host in the
 /// other's handshake. So a client's certificate, which names no host, cannot be used as a node's.
-public final class TransportSecurity: Sendable {
+package final class TransportSecurity: Sendable {
     /// The paths of three files in PEM.
-    public let caFile: String
-    public let certificateFile: String
-    public let keyFile: String
+    package let caFile: String
+    package let certificateFile: String
+    package let keyFile: String
 
     private struct State {
         var material: TLSMaterial
@@ -35,7 +35,7 @@ public final class TransportSecurity: Sendable {
     /// Reads the files; blocks for as long as that takes.
     ///
     /// - Throws: `.certificates`, with the file and what is wrong with it.
-    public init(caFile: String, certificateFile: String, keyFile: String) throws(TransportError) {
+    package init(caFile: String, certificateFile: String, keyFile: String) throws(TransportError) {
         self.caFile = caFile
         self.certificateFile = certificateFile
         self.keyFile = keyFile
@@ -60,7 +60,7 @@ public final class TransportSecurity: Sendable {
     /// - Parameter isForced: read them in any case.
     /// - Returns: whether new files are in use.
     /// - Throws: `.certificates`, once for each reason unless it is forced; the previous files stay in use.
-    public func reload(isForced: Bool = false) throws(TransportError) -> Bool {
+    package func reload(isForced: Bool = false) throws(TransportError) -> Bool {
         try reload(isForced: isForced, at: Self.now)
     }
 
@@ -112,10 +112,10 @@ public final class TransportSecurity: Sendable {
     }
 
     /// This side's own certificate.
-    public var certificate: CertificateSummary { material.summary }
+    package var certificate: CertificateSummary { material.summary }
 
     /// The certificate of the CA that has issued this side's.
-    public var authority: CertificateSummary { material.authority }
+    package var authority: CertificateSummary { material.authority }
 
     /// Of the CA certificates between those two, the one that expires first.
     package var intermediate: CertificateSummary? { material.intermediate }

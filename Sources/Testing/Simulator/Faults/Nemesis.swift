@@ -152,7 +152,7 @@ extension Simulation {
         guard !host.isPaused else { return }
         host.isPaused = true
         let length = chance(1, of: 2) ? span(50, 600) : span(600, 3_000)
-        if length > scenario.settings.raft.electionTimeout / 2 { tally.note(hazard: .pauses) }
+        if length > scenario.settings.raft.electionSpan / 2 { tally.note(hazard: .pauses) }
         continueFault(after: length) { $0.resume(host) }
         attract(to: host)
     }

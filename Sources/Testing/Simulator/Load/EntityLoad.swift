@@ -1,6 +1,6 @@
 internal import HoldfastDirectory
 internal import HoldfastEngine
-public import HoldfastEntities
+package import HoldfastEntities
 internal import HoldfastLinearizability
 public import HoldfastPrimitives
 package import HoldfastProtocol
@@ -9,7 +9,7 @@ package import HoldfastShards
 /// A load with an author's entities in place of the counters, and the check of its results.
 public struct EntityLoad: Sendable {
     /// Returns a random command or query.
-    public typealias Draw = @Sendable (inout RandomGenerator) -> EncodedMessage
+    package typealias Draw = @Sendable (inout RandomGenerator) -> EncodedMessage
     /// Returns the commands of a random atomic request.
     package typealias AtomicDraw = @Sendable (inout RandomGenerator) -> [AtomicRequest.Part]
     /// Finds a problem in what callers saw, given each kind's committed records in the order of its shards' logs.
@@ -155,7 +155,7 @@ public struct Observation: Sendable {
     /// Only simulations set it.
     package var kind = ""
     public var entity: [UInt8]
-    public var message: EncodedMessage
+    package var message: EncodedMessage
     public var isCommand: Bool
     /// Nil for a query.
     public var request: RequestID?
@@ -165,7 +165,7 @@ public struct Observation: Sendable {
     public var responded: Instant
     public var outcome: Outcome
 
-    public init(
+    package init(
         entity: [UInt8], message: EncodedMessage, isCommand: Bool, request: RequestID?, invoked: Instant,
         responded: Instant, outcome: Outcome
     ) {
