@@ -149,7 +149,7 @@ import Testing
         #expect(try folder.rows("SELECT count(*) FROM journal") == ["1"])
     }
 
-    @Test func `the note of the write-ahead log has the text that release 0.2 reads`() {
+    @Test func `the note of the write-ahead log keeps its stored text`() {
         for (salt, frames) in [(0, 1), (10, 100), (UInt64.max, Int(Int32.max))] {
             let check = Checksum.xxh64(Array("\(salt) \(frames)".utf8)) & 0xffff
             #expect(WALNote(salt: salt, frames: frames).line == "wal \(salt) \(frames) \(check)")

@@ -42,7 +42,7 @@ package enum DirectoryCommand: Hashable, Codable, Sendable {
 /// A command with a request id. Repeating a command changes nothing, unless another one has undone it meanwhile; the id
 /// covers that case.
 ///
-/// Its JSON is the command's with more members, which older coordinators ignore.
+/// Its JSON is the command's with more members.
 package struct DirectoryChange: Codable, Sendable {
     package var command: DirectoryCommand
     package var request: UniqueID?

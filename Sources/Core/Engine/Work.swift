@@ -255,7 +255,7 @@ extension ShardReplica {
     }
 
     /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3
-    /// has none, as programs of release 0.2 use the id alone.
+    /// has none, so its key is the id alone.
     fileprivate func key(of item: WorkItem, _ order: EffectOrder) -> String {
         let shardName = order.shard.map { "\(kind)/\($0)" } ?? name
         let id = "\(shardName)-\(item.id)"

@@ -61,7 +61,7 @@ package struct Erasure: Codable, Hashable, Sendable {
     package var first: UInt64?
     /// The hash of the erasure's own idempotency key. From format 4 on.
     package var request: UInt64?
-    /// When the entity was erased, in milliseconds since 1970; nil from release 0.9 and earlier, which ignore it. The
+    /// When the entity was erased, in milliseconds since 1970; nil from release 0.9 and earlier. The
     /// entry's own time does not tell, because a restore appends erasures with the time of the copy's last record.
     package var time: Int64?
 
@@ -274,7 +274,7 @@ extension Action: Codable {
 extension Action {
     /// Actions as an entry stores them: a JSON array with the same bytes as from `JSON.encode`.
     package static func json(of actions: [Action]) throws(JSONError) -> [UInt8] {
-        // The limit is lower than a document's, as programs of release 0.2 read no more.
+        // The entry's format has a lower limit than a document.
         if actions.contains(where: \.isDeep) { return try JSON.encode(actions, depth: JSON.depthMax) }
         return JSON.array(actions) { json, action in json.object { action.write(to: &$0) } }
     }

@@ -1,7 +1,6 @@
 public import HoldfastJSON
 
-// Limits are in new commands, as release 0.3 ignores the members of `increment` that it does not know. They record only
-// `incremented`, so that every release reads the events, and their sum is the balance.
+// The commands with limits record only `incremented`, so that the sum of a counter's events is its balance.
 
 extension Counter {
     /// Adds `by` within limits, and replies with the new balance.

@@ -33,7 +33,7 @@ public struct Counter: Entity, AlwaysStorable, Hashable {
         /// The amount; may be negative.
         public var by: Int64
 
-        /// True, as it will never get another member, and callers of release 0.1 may send some. The members of
+        /// True, as it will never get another member, and callers may send their own. The members of
         /// ``Add`` are rejected all the same, in any letter case.
         public static let ignoresUnknownMembers = true
 

@@ -7,8 +7,7 @@ internal import HoldfastProtocol
 /// Scripts fill variables into expressions, so a part that is always true or false is no mistake by itself.
 /// - SeeAlso: https://www.sqlite.org/quirks.html#dblquote
 package struct ExpressionText: Sendable {
-    /// The expression, with backticks around the words in double quotes that are names. Backticks always enclose a name,
-    /// so an owner of release 0.4 refuses what it would have misread.
+    /// The expression, with backticks around the words in double quotes that are names.
     package private(set) var sql: String
     /// Texts that have a second reading if the state has a member of that name.
     private(set) var doubtfulTexts: [String] = []
@@ -30,7 +29,7 @@ package struct ExpressionText: Sendable {
     /// The collations of its value, which are lost when values are sorted or grouped outside SQLite.
     package private(set) var collations: [String] = []
     package private(set) var readsOnlyID = false
-    /// As `balance = 0 OR 1`, which holds for all. It runs, as scripts for release 0.4 write a switch like that.
+    /// As `balance = 0 OR 1`, which holds for all. It runs, as scripts write a switch like that.
     package private(set) var mayMeanList = false
     /// Whether a negated `IN` has a bound string that may be a joined list, so that an erasure would keep too little.
     package private(set) var mayExcludeJoinedList = false

@@ -13,7 +13,7 @@ struct ExpressionToken: Equatable {
     /// Whether it follows `joinedMark`.
     var mayBeJoined = false
 
-    /// An empty comment before the value of a parameter. SQLite ignores it, and so do leaders of earlier releases.
+    /// An empty comment before the value of a parameter. SQLite ignores it.
     static let boundMark = "/**/"
     /// Comes directly before the string of an array.
     static let arrayMark = "/*[]*/"

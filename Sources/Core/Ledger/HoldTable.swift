@@ -14,7 +14,7 @@ struct Hold: Codable, Equatable, Sendable {
 
     /// Holds named `attempt~CALL~…` are attempts of one call, of which one is charged. Nil for any other name.
     ///
-    /// The name says so, and not a member, as nodes of release 0.5 must make the same state of the same events.
+    /// Stored events have only the name to say so.
     static func call(of name: String) -> Substring? {
         guard name.hasPrefix("attempt~") else { return nil }
         let parts = name.utf8.split(separator: UInt8(ascii: "~"), omittingEmptySubsequences: false)

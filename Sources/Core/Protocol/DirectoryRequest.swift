@@ -6,11 +6,9 @@ package import HoldfastPrimitives
 package enum DirectoryRequest: Sendable {
     /// Decided by the coordinator, and answered with the `ClusterMap`.
     case change(DirectoryChange)
-    /// Answered by the node that gets it, as there may be no coordinator. From wire version 3 on.
+    /// Answered by the node that gets it, as there may be no coordinator.
     case recovery(RecoveryRequest)
-    /// From wire version 3 on.
     case operatorLog(OperatorLogRequest)
-    /// From format floor 4 on.
     case archive(ArchiveRequest)
 
     package init(json: [UInt8]) throws(JSONError) { self = try JSON.decode(Self.self, from: json) }

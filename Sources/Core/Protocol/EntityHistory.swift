@@ -67,7 +67,7 @@ public struct EntityEvent: Codable, Hashable, Sendable {
     public var caller: String?
     /// The shard's time at the decision, in milliseconds since 1970.
     public var recordedAt: Int64
-    /// Nil for other kinds than `counter`, if the entry does not tell, and from nodes before release 0.10.
+    /// Nil for other kinds than `counter`, and if the entry does not tell.
     package var counterChange: CounterChange?
 
     public init(

@@ -98,9 +98,9 @@ public struct EntitySelection: Hashable, Sendable {
     public var condition: String
     /// The most entities; a page may have fewer.
     public var limit: UInt32
-    /// What to return in place of each state; empty for the whole. From wire version 3 on.
+    /// What to return in place of each state; empty for the whole.
     package var select = ""
-    /// Only ids with this tag; empty for all. Release 0.7 and older ones refuse it.
+    /// Only ids with this tag; empty for all.
     package var tag: [UInt8] = []
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
@@ -122,7 +122,7 @@ public struct EntitySelection: Hashable, Sendable {
     /// The longest condition, in bytes.
     public static let conditionBytesMax = 1_024
 
-    /// The `select` that adds the states to `ListResult.revisions`. Release 0.9 and older ones ignore it there.
+    /// The `select` that adds the states to `ListResult.revisions`.
     package static let wholeState = "state"
 
     /// Takes the prefix, the tag, the condition and `select` from the query.
@@ -158,9 +158,9 @@ public struct EntityPage: Codable, Hashable, Sendable {
     package var aggregate: Aggregate?
     /// If they were asked for, beside `aggregate` and in no order.
     package var groups: [Grouping.Group]?
-    /// Nil unless `keys`, `aggregate` or `groups` have decimals or dates, and from a node of release 0.7 or earlier.
+    /// Nil unless `keys`, `aggregate` or `groups` have decimals or dates.
     package var orders: PageOrders?
-    /// The version of the kind's code that made the states. Nil from a node of release 0.6 or earlier.
+    /// The version of the kind's code that made the states.
     package var stateVersion: UInt32?
 
     public init(entities: [ListedEntity], next: String?) {

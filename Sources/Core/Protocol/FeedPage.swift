@@ -196,7 +196,7 @@ extension EventSelection {
     private static let versionPrefix = "?version="
 
     /// An entry for `types` that says in which version of the kind the other entries are event names. No event has such
-    /// a name, so nodes of release 0.7 and earlier ignore it.
+    /// a name.
     package static func type(forReaderOf version: UInt32) -> String { "\(versionPrefix)\(version)" }
 
     package var readerVersion: UInt32? {

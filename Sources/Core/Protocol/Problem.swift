@@ -10,7 +10,7 @@ package struct Problem: Codable, Hashable, Sendable {
     /// The kind, handler, consumer, read model or other cluster that it concerns; empty if none.
     package var subject: String
     package var message: String
-    /// ISO 8601; nil if no node has watched it, as with release 0.2.
+    /// ISO 8601; nil if no node has watched it.
     package var since: String?
     /// What to do, in whole sentences.
     package var advice: String

@@ -55,9 +55,9 @@ package enum ReplicaRequest: Hashable, Sendable {
     /// Rebuilds the states of these entities from their events, and then answers with a `RebuildReport`.
     case rebuild([[UInt8]])
     /// Hashes of the states after an id, in the checkpoint at an index or in the newest one (0), as a page of
-    /// `StateDigests`. From wire version 4 on, it can include hashes in which the order of arrays counts.
+    /// `StateDigests`. It can include hashes in which the order of arrays counts.
     case stateDigests(at: LogIndex, after: [UInt8])
-    /// Answered like `status`. From wire version 4 on.
+    /// Answered like `status`.
     case pauseTrimming(ReplicaInquiry.TrimPause)
 }
 
@@ -115,7 +115,7 @@ package struct FencePoint: Codable, Hashable, Sendable {
     package var term: Term
     /// The chained checksum at `index`.
     package var checksum: UInt64
-    /// When commands resume: the messages that the shard had sent and not seen arrive. Nil for none, and before 0.6.0.
+    /// When commands resume: the messages that the shard had sent and not seen arrive. Nil for none.
     package var messages: Int?
 
     package init(index: LogIndex, term: Term, checksum: UInt64) {

@@ -34,13 +34,13 @@ public struct EntityCommand: Hashable, Sendable {
     public var caller: Optional<String>
     /// The caller's span, if it traces.
     public var traceparent: Traceparent?
-    /// As `CommandRequest.firstSentAfter`; from wire version 4 on.
+    /// As `CommandRequest.firstSentAfter`.
     @usableFromInline package var firstSentAfter: LogIndex?
-    /// As in `CommandRequest`; from wire version 6 on.
+    /// As in `CommandRequest`.
     @usableFromInline package var previousMessage: UInt64?
-    /// As in `CommandRequest`; from wire version 6 on.
+    /// As in `CommandRequest`.
     @usableFromInline package var hasUncheckedTargets = false
-    /// Whether `payload` holds the commands of an `AtomicRequest`; from wire version 7 on.
+    /// Whether `payload` holds the commands of an `AtomicRequest`.
     @usableFromInline package var isAtomic = false
     /// Whether cancelling the caller's task ends the call. It is not sent to other processes.
     @usableFromInline package var isCancellable = false
@@ -71,7 +71,7 @@ public struct EntityQuery: Hashable, Sendable {
     public var consistency: ReadConsistency
     /// `.afterLoss`: the process that had it ended or fell silent, perhaps because of it.
     public var attempt: Attempt
-    /// Whether `payload` holds the queries of an `AtomicRequest`; from wire version 7 on.
+    /// Whether `payload` holds the queries of an `AtomicRequest`.
     package var isAtomic = false
     /// The caller's span, if it traces.
     public var traceparent: Traceparent?
@@ -193,7 +193,7 @@ public struct Answered: Hashable, Sendable {
 
 /// The version of the kind's code that made a state. It does not count when responses are compared.
 package struct StateVersion: Hashable, Sendable {
-    /// Nil if the response is not a whole state, or has passed through a node of release 0.6.
+    /// Nil if the response is not a whole state.
     package var number: UInt32?
 
     package static func == (left: StateVersion, right: StateVersion) -> Bool { true }
@@ -228,7 +228,7 @@ public struct RequestFailure: Error, Hashable, Sendable {
     public var failure: Failure
     /// With `.sessionExpired`: the epoch for the client's next session.
     public var sessionEpoch: Int64?
-    /// Whether the shard has been unable to commit for a while; between nodes, from wire version 8 on.
+    /// Whether the shard has been unable to commit for a while; sent only between nodes.
     package var cannotCommit = false
     fileprivate var replay = ReplayFlag()
 

@@ -16,7 +16,7 @@ package struct ShardKeys: Codable, Hashable, Sendable {
     }
 }
 
-/// Asks a shard to remember idempotency keys for another time. From format floor 4 on.
+/// Asks a shard to remember idempotency keys for another time.
 package struct KeyWindowChange: Hashable, Sendable {
     package var seconds: Int64
     /// Whether a longer window that was set before stays.

@@ -39,8 +39,7 @@ package enum ShardRead: Hashable, Sendable {
     case flow(FlowWait)
     /// The serving code, quarantined entities, effect handlers, suspended timers and remembered keys, as a `ShardCode`.
     case status
-    /// The first step of an erasure: the shard's position, as `ShardMachine.Traces`. Below format floor 4 they also
-    /// list the entity's entries, as owners of release 0.3 do not look for them.
+    /// The first step of an erasure: the shard's position, as `ShardMachine.Traces`.
     case traces(of: [UInt8])
     /// The progress of the erasure in this entry, as an `ErasureProgress`.
     case erasureProgress(at: LogIndex)
@@ -99,7 +98,6 @@ package enum ShardOperation: Hashable, Sendable {
     case activate(version: UInt32, isDryRun: Bool)
     /// Makes every replica take a checkpoint at one entry, for comparisons. The answer is its index.
     case checkpointReplicas
-    /// From format floor 4 on.
     case setKeyWindow(KeyWindowChange)
 
     /// Whether a caller can tell afterwards that it was done.
@@ -117,9 +115,9 @@ package struct ErasureRequest: Hashable, Sendable {
     package var entity: [UInt8]
     /// The answer to `ShardRead.traces`.
     package var traces: [UInt8]
-    /// The idempotency key. Owners below wire version 4 are not sent it.
+    /// The idempotency key.
     package var key: [UInt8]?
-    /// The erasure is refused unless the entity is at this revision. From format floor 4 on.
+    /// The erasure is refused unless the entity is at this revision.
     package var expectedRevision: UInt64?
 
     package init(entity: [UInt8], traces: [UInt8], key: [UInt8]? = nil, expectedRevision: UInt64? = nil) {

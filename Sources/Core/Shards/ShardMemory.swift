@@ -8,8 +8,8 @@ package struct ShardMemory: Sendable {
     /// Erasures that wait for a checkpoint. Loaded tombstones count as entities.
     package var erasures: Int
 
-    /// What a timer counts for against the node's limit, besides its id and payload. Release 0.6 needed more than this
-    /// for each, so the limit rejects nothing that it could hold. The surplus leaves room for starts and copies.
+    /// What a timer counts for against the node's limit, besides its id and payload. That is more than it needs,
+    /// which leaves room for starts and copies.
     package static let bytesPerTimer = 400
 }
 

@@ -6,7 +6,7 @@ package import HoldfastShards
 
 /// All erasures of a cluster, to be applied to older backups and archives.
 ///
-/// Release 0.9 and earlier neither write nor read the optional fields.
+/// The lists of release 0.9 and earlier lack the optional fields.
 package struct ErasureList: Codable, Sendable {
     package var cluster: String
     /// Shards with erasures.

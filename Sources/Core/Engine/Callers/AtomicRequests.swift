@@ -215,7 +215,7 @@ extension Engine {
         return (responses, barrier)
     }
 
-    // MARK: Trials and older clients
+    // MARK: Trials
 
     /// Runs all parts in a forked copy, and drops the results.
     func dryRunAtomic(_ envelope: Request, in replica: ShardReplica) {

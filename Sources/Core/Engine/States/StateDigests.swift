@@ -17,7 +17,7 @@ public struct StateDigests: Hashable, Sendable {
         public var version: UInt32
         /// The order within arrays does not count.
         public var digest: UInt64
-        /// The order counts. Nil from nodes of release 0.3, and for kinds that write equal states in different orders.
+        /// The order counts. Nil for kinds that write equal states in different orders.
         package var ordered: UInt64?
 
         /// True for a placeholder, and for any other quarantined `null`, which a digest cannot tell apart.
@@ -126,7 +126,7 @@ extension StateDigests {
 
 /// Hashes of a state's JSON that are the same for equal values. The order of an object's members never counts.
 struct StateDigest: Equatable {
-    /// The order within arrays does not count either, as in releases up to 0.3.
+    /// The order within arrays does not count either.
     var unordered: UInt64 = 0
     var ordered: UInt64 = 0
 

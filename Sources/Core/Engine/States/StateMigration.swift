@@ -250,7 +250,7 @@ extension Engine {
         }
     }
 
-    /// This is an ordinary local read, so nodes of earlier releases respond to it too.
+    /// This is an ordinary local read.
     private func requestState(of entity: [UInt8], from peer: NodeID, for replica: ShardReplica) {
         let query = EntityQuery(kind: replica.kind, entity: entity, name: "", payload: [], consistency: .local)
         // The pass chooses the next peer itself.

@@ -51,7 +51,7 @@ package struct PageMerge: Sendable {
     package init() {}
 
     /// - Throws: if the leaders have compared in different ways, so that no merge could be right. Dates are exempt,
-    ///   because a leader of release 0.7 misorders them only within one millisecond.
+    ///   because comparing them as strings misorders them only within one millisecond.
     package mutating func sortable(_ page: EntityPage) throws(Failure) -> EntityPage {
         guard !page.entities.isEmpty || (page.aggregate?.count ?? 0) > 0 else { return page }
         if page.orders == nil { hasUntypedPage = true }
@@ -59,8 +59,8 @@ package struct PageMerge: Sendable {
         guard (page.orders ?? orders) == orders, !(hasUntypedPage && orders?.comparesDecimals == true) else {
             throw Failure(
                 .badExpression,
-                "the shards' leaders compare this value as different types, because some run an older release, or "
-                    + "another version of the kind. Finish the upgrade, or write CAST(… AS REAL) around a decimal")
+                "the shards' leaders compare this value as different types, because some run "
+                    + "another version of the kind. Finish the rollout, or write CAST(… AS REAL) around a decimal")
         }
         return page.orders?.converted(page) { $0.sortable($1) } ?? page
     }

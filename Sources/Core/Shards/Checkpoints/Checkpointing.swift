@@ -274,7 +274,7 @@ extension ShardMeta {
         var now: Int64?
         var work: JSONText?
         var workRows: Int?
-        /// Written once an operator has dropped a message or effect. Releases up to 0.6 ignore it.
+        /// Written once an operator has dropped a message or effect.
         var droppedFlows: [UInt64]?
         var nextWork: UInt64?
         var lineage: UInt64?

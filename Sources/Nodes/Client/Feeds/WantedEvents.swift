@@ -67,11 +67,11 @@ package struct WantedEvents<E: Entity>: Sendable {
         (E.self as? any SteadyEntity.Type)?.eventNames ?? Schema.keys(of: E.Event.self)
     }
 
-    /// The other names may be those of the parts. Release 0.7 accepted such a filter, so only a service rejects it.
+    /// The other names may be those of the parts. Such a filter can be right, so only a service rejects it.
     private var isSplitRejected: Bool { readsAll || names?.isDisjoint(with: Self.currentNames) == true }
 
     /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split. If a
-    ///   program of release 0.7 may have been right to pass that name, the reader only gets a warning.
+    ///   program may be right to pass that name, the reader only gets a warning.
     func checkNames() throws(Failure) {
         if given.contains(FeedEvent.erased), warnings.isFirst(FeedEvent.erased) {
             let advice = "Read them over HTTP or with `holdfast events follow`, or use a read model"
