@@ -58,7 +58,7 @@ def main(arguments: list[str]) -> int:
         with tempfile.TemporaryDirectory(prefix="holdfast-previous-") as tree:
             check(Path(arguments[0]).resolve(), commit, arguments[1:] or list(PARTS), Path(tree))
     except Problem as problem:
-        print(f"✘ previous_release: {problem}", file=sys.stderr)
+        print(f"✘ previous_release has failed:\n{problem}", file=sys.stderr)
         return 1
     print(f"previous_release: whatever fails of {commit} has an upgrade step")
     return 0

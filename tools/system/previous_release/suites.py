@@ -30,13 +30,14 @@ def client_tests(build: Path, tree: Path) -> Results:
     # pytest exits with 1 if it has run all tests, and some have failed.
     if code not in (0, 1) or not report.exists():
         raise Problem(f"the client tests have not run to their end (exit code {code})")
-    return {
-        f"{case.attrib['classname'].rpartition('.')[2]}.py::{case.attrib['name']}": not any(
-            child.tag in ("failure", "error") for child in case
-        )
-        for case in ElementTree.parse(report).iter("testcase")
-        if case.find("skipped") is None
-    }
+    results: Results = {}
+    # A test has a second record if its fixtures fail to end.
+    for case in ElementTree.parse(report).iter("testcase"):
+        name = f"{case.attrib['classname'].rpartition('.')[2]}.py::{case.attrib['name']}"
+        outcomes = {child.tag for child in case}
+        if "skipped" not in outcomes:
+            results[name] = results.get(name, True) and not outcomes & {"failure", "error"}
+    return results
 
 
 def _swift_testing(command: list[str | Path], tree: Path, variables: dict[str, str], *, by_case: bool) -> Results:
