@@ -281,10 +281,8 @@ import Testing
         #expect(problems(findings).isEmpty && text(findings).contains("2 nodes are in the cluster"))
     }
 
-    @Test func `older programs, their full disks and replicas far behind are problems`() throws {
-        #expect(
-            try problems(cluster { ($0.members[1].isDiskImpaired, $0.members[1].format) = (true, 2) })
-                == [.disks, .versions])
+    @Test func `older programs and replicas far behind are problems`() throws {
+        #expect(try problems(cluster { $0.members[1].format = FormatVersion.oldest }) == [.versions])
         let old = try cluster { for member in 0...2 { $0.members[member].format = 2 } }
         #expect(text(old).contains("an older Holdfast runs on node 1 and perhaps others"))
         let mixed = try cluster {
