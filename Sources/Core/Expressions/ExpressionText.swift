@@ -28,6 +28,7 @@ package struct ExpressionText: Sendable {
     package private(set) var isJSONPath = false
     /// The collations of its value, which are lost when values are sorted or grouped outside SQLite.
     package private(set) var collations: [String] = []
+    package private(set) var readsEntity = false
     package private(set) var readsOnlyID = false
     /// As `balance = 0 OR 1`, which holds for all. It runs, as scripts write a switch like that.
     package private(set) var mayMeanList = false
@@ -51,6 +52,7 @@ package struct ExpressionText: Sendable {
         let nodes = tree.all
         isJSONPath = tree.type == .json
         collations = tree.collations
+        readsEntity = tree.readsEntity
         readsOnlyID = tree.tokens.allSatisfy { $0.form != .name || $0.text.lowercased() == "id" }
         hasLoneConstant = tree.hasLoneConstant
         let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)

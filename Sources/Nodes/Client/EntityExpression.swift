@@ -132,11 +132,25 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
         let ranges = values.filter(\.value.isRange).mapValues(\.elements)
         var parameters = ExpressionParameters(values.mapValues(\.json), ranges: ranges)
         let bound = try parameters.bind(sql, as: parameter)
-        guard let name = parameters.unused.first else { return bound }
+        guard let name = parameters.unused.first else {
+            if parameter != .condition { try requireField(in: ListOrder(bound).value, as: parameter) }
+            return bound
+        }
         let subject = named[name] == nil ? "an interpolated value" : "the parameter :\(name)"
         throw Failure(
             .badExpression,
             "`\(parameter.rawValue)` does not use \(subject). Write it without quotes around it, and outside of comments"
         )
+    }
+
+    /// A field's name that is interpolated as a value would give every entity that name as its result.
+    private func requireField(in sql: String, as parameter: ListParameter) throws(Failure) {
+        for case .value(let argument) in parts where argument.json.bytes.first == UInt8(ascii: "\"") {
+            guard !CheckedExpression(sql).text.readsEntity else { return }
+            throw Failure(
+                .badExpression,
+                "`\(parameter.rawValue)` reads no field, because \(argument.json.description.prefix(100)) is bound as a "
+                    + "string. To insert the name of a field, write \\(sql: name)")
+        }
     }
 }
