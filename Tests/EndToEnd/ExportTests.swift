@@ -90,7 +90,8 @@ extension EndToEnd {
                 try await refuses(Array(lines.dropLast()), saying: ["cut short"])
                 try await refuses(Array(lines.prefix(record) + lines.dropFirst(record + 1)), saying: ["line "])
                 try await refuses(
-                    changing(0) { $0 = $0.replacing("\"format\":1", with: "\"format\":9") }, saying: ["newer"], with: 70
+                    changing(0) { $0 = $0.replacing(#/"format":\d+/#, with: "\"format\":99") }, saying: ["newer"],
+                    with: 70
                 )
                 try await refuses(["hello"], saying: ["line 1"])
                 try await refuses(lines + ["{}"], saying: ["after the last line"])
