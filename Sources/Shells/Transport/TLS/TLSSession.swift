@@ -1,7 +1,7 @@
 #if TLS
     import HoldfastPrimitives
-    public import Logging
-    public import NIOCore
+    package import Logging
+    package import NIOCore
     internal import NIOSSL
 
     /// The TLS of one connection: its handler, and messages for its errors.
@@ -146,7 +146,7 @@
 
         /// Puts TLS at the head of an HTTP connection's pipeline: with this side's certificate, and without asking for the
         /// other's.
-        public func secureHTTP(_ channel: any Channel, logger: Logger) throws {
+        package func secureHTTP(_ channel: any Channel, logger: Logger) throws {
             let session = accepting(isHTTP: true)
             try channel.pipeline.syncOperations.addHandlers([session.handler, HTTPSGuard(session, logger: logger)])
         }

@@ -1,7 +1,7 @@
 // A build without the trait `TLS` refuses certificates, so it has no value of these types. They let the rest compile.
 #if !TLS
-    public import Logging
-    public import NIOCore
+    package import Logging
+    package import NIOCore
 
     private let refusal = TransportError.certificates(
         "this program was built without TLS, so it cannot use certificates. Build it with Holdfast's trait TLS; "
@@ -37,6 +37,6 @@
         func accepting() throws(TransportError) -> TLSSession { throw refusal }
 
         /// Throws, as this build has no TLS.
-        public func secureHTTP(_ channel: any Channel, logger: Logger) throws { throw refusal }
+        package func secureHTTP(_ channel: any Channel, logger: Logger) throws { throw refusal }
     }
 #endif
