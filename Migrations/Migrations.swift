@@ -6,6 +6,9 @@ public enum Migrations {
         public let version: Int
         public let name: String
         public let sql: String
+        /// Whether the previous release can still use the file. Then `user_version` is raised only once the cluster is
+        /// finalized, so that a node can go back until then.
+        public var isAddition = false
     }
 
     public static let all: [Step] = [
@@ -20,7 +23,12 @@ public enum Migrations {
         Step(version: 9, name: "runs", sql: text(PackageResources.V0009_runs_sql)),
         Step(
             version: 10, name: "erasure_times", sql: "ALTER TABLE erasures ADD COLUMN erased_at INTEGER;"),
+        // The rows of generated keys have negated replica numbers, which needs no new table.
+        Step(version: 11, name: "generated_keys", sql: "", isAddition: true),
     ]
+
+    /// The newest version that the previous release knows.
+    package static var previous: Int { all.count { !$0.isAddition } }
 
     /// The statements that create the current views.
     public static let views: String = text(PackageResources.views_sql)

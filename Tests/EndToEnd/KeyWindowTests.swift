@@ -18,7 +18,7 @@ extension EndToEnd {
                     return result.output
                 }
                 func check(_ node: ChildNode) async throws {
-                    #expect(try await run("kinds", at: node).contains("21 for 35d"))
+                    #expect(try await run("kinds", at: node).contains("20 for 35d"))
                     let again = try await run("counter", "increment", "a", "--request-id", "k3", "--json", at: node)
                     #expect(again.contains(#""replayed":true"#), "\(again)")
                     #expect(try await stage.get("a", at: node).line == "20")

@@ -135,7 +135,7 @@ import Testing
     @Test func `a retry whose keys are partly forgotten is not called a conflict`() throws {
         var settings = EngineSettings()
         (settings.shard.memory.keysMin, settings.shard.memory.keysPerBucket) = (2, 1)
-        settings.shard.memory.keysFor = .zero
+        (settings.shard.memory.keysFor, settings.shard.memory.chosenKeysFor) = (.zero, .zero)
         let node = try LoneNode(settings: settings, isTagged: true)
         #expect(try send([a, b], key: "k", to: node) == "1 2")
         #expect(try send([c], key: "later", to: node) == "3")

@@ -107,7 +107,7 @@ final class BytesInMemory: CheckpointBytes {
         }
         let index = installed?.parsed?.restored.keyIndex.take()
         for row in state.keys {
-            #expect(index?.candidates(for: KeyIndex.hash(entity: row.entity, key: row.key)) == [row.reply.index])
+            #expect(index?.chosen.candidates(for: KeyIndex.hash(entity: row.entity, key: row.key)) == [row.reply.index])
         }
     }
 

@@ -98,7 +98,7 @@ import Testing
         return try await post([part], kind: "ledger", fields, at: address)
     }
 
-    @Test(arguments: [nil, "holdfast-proxy-", "random-"], [true, false])
+    @Test(arguments: [nil, "auto~", "random-"], [true, false])
     func `a settlement is stored under its Settlement-Key`(keyPrefix: String?, isAtomic: Bool) async throws {
         try await run { (address) async throws in
             let call = ["Settlement-Key: call"]

@@ -51,7 +51,7 @@ import Testing
                 let answer = try await increment(#"{"by":1,"\#(field)":"x"}"#)
                 #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
             }
-            let proxied = try await increment(#"{"by":1,"key":"k"}"#, ["Idempotency-Key: holdfast-proxy-4711"])
+            let proxied = try await increment(#"{"by":1,"key":"k"}"#, ["Idempotency-Key: auto~1-4711"])
             #expect(proxied.status == 400 && proxied.errorCode == "unknown-member", "\(proxied)")
             let repeated = try await increment(#"{"by":1,"id":"a","key":"k","Max":null}"#, ["Idempotency-Key: k"])
             #expect(repeated.json["reply"] == 1 && repeated.json["ignored"] == ["Max", "id", "key"], "\(repeated)")

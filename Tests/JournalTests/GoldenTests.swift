@@ -26,6 +26,7 @@ import Testing
         options.rowsPerIndexRun = 8
         let (file, _) = try JournalFile.opened(folder, options)
         file.buildsIndex = true
+        file.isFinalized = true
         try file.write(
             batch {
                 $0.adoptCluster(UniqueID(high: 1, low: 2), node: NodeID(3), name: "east")
@@ -64,7 +65,11 @@ import Testing
         state.keys = [
             KeyRow(
                 entity: Array("alice".utf8), key: Array("k".utf8), recordedAt: WallTime(milliseconds: 77),
-                reply: refused)
+                reply: refused),
+            KeyRow(
+                entity: Array("böb".utf8), key: Array("auto~7-g".utf8), recordedAt: WallTime(milliseconds: 78),
+                reply: StoredReply(
+                    index: LogIndex(3), term: Term(1), revision: 1, fingerprint: 1, outcome: reply.outcome)),
         ]
         (state.forgottenOpened, state.meta) = (4, Array("{}".utf8))
         try state.addTimers([1, 2], total: 2)
@@ -129,7 +134,7 @@ import Testing
         for table in Self.tables { #expect(try now.rows(table) == then.rows(table), "\(table)") }
     }
 
-    @Test(arguments: Array(1...8) + [10])
+    @Test(arguments: Array(1...8) + [10, 11])
     func `a file of each version can be read unchanged, migrated, verified and written to`(
         version: Int
     ) throws {
@@ -151,7 +156,7 @@ import Testing
         // Version 1 did not store how far a retired replica's log had reached.
         let promised = version == 1 ? nil : LogPosition(term: Term(9), index: LogIndex(2))
         #expect(recovery.tombstones == [Tombstone(group: GroupID(2), term: Term(9), vote: nil, promised: promised)])
-        #expect(try folder.rows("PRAGMA user_version") == ["\(JournalFile.newestSchema)"])
+        #expect(try folder.rows("PRAGMA user_version") == ["\(max(version, 10))"])
         #expect(found.shard.work.map(\.id) == (version < 7 ? [] : [1, 2]))
         #expect(try folder.rows("SELECT count(*) FROM erasures") == [version < 8 ? "0" : "1"])
         #expect(try folder.rows("SELECT count(erased_at) FROM erasures") == [version < 10 ? "0" : "1"])

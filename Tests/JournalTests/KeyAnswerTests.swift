@@ -15,6 +15,7 @@ import Testing
     private var file: JournalFile
     private var log = LogMaker(last: LogPoint(index: LogIndex(100_000), term: Term(1), checksum: 0))
     private var forgotten = LogIndex.zero
+    private var generatedForgotten: LogIndex?
     private let options = {
         var options = JournalOptions()
         (options.scrubRowsMax, options.listedKeysMax) = (32, 400)
@@ -44,6 +45,10 @@ import Testing
         let entry = log.entry(1, .empty, [])
         var (point, state) = checkpoint(entry)
         (state.keys, state.keysForgottenThrough, state.scrubs) = (keys, forgotten, scrubs)
+        if let generatedForgotten {
+            let separation = #"{"generatedForgottenThrough":\#(generatedForgotten),"olderBuckets":[]}"#
+            state.meta = Array(#"{"newestKey":0,"keyBuckets":[],"keySeparation":\#(separation)}"#.utf8)
+        }
         try file.write(
             batch { [point, state] in
                 $0.append(group1, [entry])
@@ -64,10 +69,12 @@ import Testing
     }
 
     @discardableResult
-    private func restart() throws -> KeyIndex {
+    private func restart() throws -> KeyIndexes {
         try file.close()
         let recovery: Recovery
+        let isFinalized = file.isFinalized
         (file, recovery) = try JournalFile.opened(folder, options)
+        file.isFinalized = isFinalized
         return try #require(recovery.groups[0].shard.keyIndex.take())
     }
 
@@ -80,7 +87,7 @@ import Testing
         let index = try restart()
         #expect(
             rows.allSatisfy {
-                index.candidates(for: KeyIndex.hash(entity: $0.entity, key: $0.key)).contains($0.reply.index)
+                index.chosen.candidates(for: KeyIndex.hash(entity: $0.entity, key: $0.key)).contains($0.reply.index)
             })
         #expect(try find(row(7), among: [6, 7, 8, 9_999]) == 7 && find(row(7)) == 7)
         #expect(try find(row(7), among: [6, 8]) == nil && find(row(7, of: "carol"), among: [7]) == nil)
@@ -115,7 +122,7 @@ import Testing
         let replica = try #require(file.replicas[group1]?.replica)
         for old in [row(1, key: "again"), row(2)] { try StateRows.write(old, replica, with: insert) }
         try write([row(3), row(4, key: "again")])
-        #expect(try restart().unlistedThrough == LogIndex(2))
+        #expect(try restart().chosen.unlistedThrough == LogIndex(2))
         #expect(try find(row(2), among: []) == 2 && find(row(1, key: "again"), among: [4]) == 4)
         #expect(try read { try $0.checkpoint(of: group1)?.state.keys.map(\.reply.index.rawValue) } == [1, 2, 3, 4])
         #expect(
@@ -125,7 +132,56 @@ import Testing
             })
         forgotten = LogIndex(2)
         try write([])
-        #expect(try restart().unlistedThrough == .zero)
+        #expect(try restart().chosen.unlistedThrough == .zero)
+    }
+
+    @Test func `generated keys get a list of their own once the cluster is finalized, and are deleted first`() throws {
+        let rows = (1...9_000).map { row($0, key: $0 % 3 == 0 ? nil : "auto~\($0)") }
+        try write(Array(rows[..<30]))
+        #expect(try count("key_answers WHERE replica < 0") == 0 && folder.rows("PRAGMA user_version") == ["10"])
+        file.isFinalized = true
+        try write(Array(rows[30...]))
+        #expect(try count("key_answers WHERE replica < 0") == 5_980 && folder.rows("PRAGMA user_version") == ["11"])
+        let indexes = try restart()
+        for (row, sort) in [(rows[0], KeySort.chosen), (rows[32], .chosen), (rows[33], .generated)] {
+            let index = row.reply.index
+            #expect(indexes[sort].candidates(for: KeyIndex.hash(entity: row.entity, key: row.key)) == [index])
+            #expect(try find(row, among: [index.rawValue]) == index.rawValue && find(row) == index.rawValue)
+        }
+        #expect(try read { try $0.checkpoint(of: group1)?.state.keys } == rows && read { try $0.verify().isSound })
+
+        generatedForgotten = LogIndex(8_999)
+        try write([])
+        while try file.reclaim() {}
+        #expect(
+            try read { try $0.checkpoint(of: group1)?.state.keys } == rows.filter { KeySort(of: $0.key) == .chosen })
+        #expect(try count("key_answers WHERE replica < 0") == 0 && count("key_hashes WHERE replica < 0") == 0)
+        try write([row(9_001, key: "auto~last")])
+        try file.write(batch { $0.retireGroup(group1) })
+        while try file.reclaim() {}
+        #expect(try count("key_answers") == 0 && count("key_hashes") == 0)
+    }
+
+    @Test(arguments: [true, false])
+    func `an erasure deletes the keys of both lists`(hasChosenKeys: Bool) throws {
+        file.isFinalized = true
+        for start in stride(from: 0, to: 3_000, by: 300) {
+            try write(
+                (start + 1...start + 300).map { number in
+                    let isChosen = number % 7 == 0 && (hasChosenKeys || number % 3 != 0)
+                    return row(number, of: number % 3 == 0 ? "alice" : "bob", key: isChosen ? nil : "auto~\(number)")
+                })
+        }
+        let (name, pepper) = (Array("alice".utf8), UniqueID(high: 5, low: 6))
+        let listed = try read { try $0.traces(group1, of: name, through: .zero).keys }
+        #expect(Set(listed.map(KeySort.init(of:))) == (hasChosenKeys ? [.chosen, .generated] : [.generated]))
+        let scrub = Scrub(
+            entity: nil, hash: Erasure.hash(name, pepper), pepper: pepper, revision: 4, index: LogIndex(3_001),
+            entries: [])
+        try write([], scrubs: [scrub])
+        while file.wipe.isPending { if try !file.reclaim() { try file.copyWAL(isIdle: true) } }
+        #expect(try count("key_answers WHERE entity = 'alice'") == 0 && count("key_answers") == 2_000)
+        #expect(try read { try $0.verify().problems } == [])
     }
 
     @Test func `many forgotten keys are deleted in steps, and are in no checkpoint meanwhile`() throws {

@@ -33,10 +33,10 @@ import Testing
 
     @Test func `keysRememberedFor gives a shard its window before its first command`() async throws {
         var settings = ShardSettings()
-        settings.keysRememberedFor = .seconds(86_400)
+        settings.keysRememberedFor = .seconds(4_000_000)
         let errors = try await run(settings) { node in
             try await node.entities(Counter.self, shards: 1)["a"].send(Counter.Increment(by: 1))
-            #expect(try await windows(on: node) == [86_400])
+            #expect(try await windows(on: node) == [4_000_000])
         }
         #expect(errors.isEmpty)
     }

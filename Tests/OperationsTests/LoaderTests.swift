@@ -126,6 +126,7 @@ extension FileLoad.Options {
         configuration.engine.shard.memory.keysMin = Self.keysMin
         configuration.engine.shard.memory.keysPerBucket = 4
         configuration.engine.shard.memory.keysFor = .zero
+        configuration.engine.shard.memory.chosenKeysFor = .zero
         let node = try await Node.start(configuration)
         do {
             _ = try await node.entities(Counter.self, shards: 1)

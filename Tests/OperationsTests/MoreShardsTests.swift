@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastClient
 import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
@@ -83,13 +84,17 @@ import Testing
     }
 
     /// - Parameter givesUp: whether effects are parked after their first attempt.
-    private func start(_ name: String, isTrimmed: Bool = false, givesUp: Bool = false)
+    private func start(
+        _ name: String, isTrimmed: Bool = false, givesUp: Bool = false,
+        memory: ShardSettings.Memory = ShardSettings().memory
+    )
         async throws -> Running
     {
         var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
         configuration.listenAddress = "127.0.0.1:0"
         (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (25, isTrimmed ? 10 : nil)
         (configuration.engine.unreadEntriesMax, configuration.engine.effectPauseAtTakeover) = (0, .zero)
+        configuration.engine.shard.memory = memory
         configuration.effects.handle(Payer.Notice.self) { notice, run in
             let isFirst = self.effectKeys.withLock { keys in
                 keys[notice.name, default: []].append(run.key)
@@ -373,7 +378,7 @@ import Testing
         async throws
     {
         let old = try await start("old", isTrimmed: isTrimmed)
-        let counters = try await old.node.entities(Counter.self, shards: 2, rememberKeysFor: .seconds(7_200))
+        let counters = try await old.node.entities(Counter.self, shards: 2, rememberKeysFor: .seconds(9_000_000))
         for name in names {
             try await counters[name].send(Counter.Increment(by: 1), requestID: "key")
             try await counters[name].send(Counter.Add(by: 1, expiresIn: 3_600), requestID: "sets-a-timer")
@@ -388,8 +393,38 @@ import Testing
         #expect(try await questions.work().map(\.work).sorted { $0.entity < $1.entity } == expiry)
         #expect(expiry.count == names.count)
         let keys = try await questions.codes().compactMap { try $0.code.get().keys }
-        #expect(keys.map(\.rememberSeconds) == Array(repeating: 7_200, count: 8))
+        #expect(keys.map(\.rememberSeconds) == Array(repeating: 9_000_000, count: 8))
         #expect(keys.reduce(0) { $0 + $1.count } == 2 * names.count)
+        await new.node.stop()
+    }
+
+    @Test(arguments: [false, true], [2, 8])
+    func `chosen keys outlast generated ones, before and after a restore`(isTrimmed: Bool, shards: Int) async throws {
+        var memory = ShardSettings().memory
+        (memory.keysMin, memory.keysPerBucket, memory.keysFor) = (64, 4, .zero)
+        func isReplayed(_ name: String, key: String, in running: Running) async throws -> Bool {
+            try await running.counters[name].send(Counter.Increment(by: 1), requestID: key).isReplayed
+        }
+        /// Sends generated keys until the shard of the first name has forgotten one of them.
+        func forgetGeneratedKeys(in running: Running) async throws {
+            let key = GeneratedKey.next()
+            #expect(try await !isReplayed(names[0], key: key, in: running))
+            try await wait("a generated key to expire") {
+                _ = try await isReplayed(names[0], key: key + UUID().uuidString, in: running)
+                return try await !isReplayed(names[0], key: key, in: running)
+            }
+        }
+        let old = try await start("old", isTrimmed: isTrimmed, memory: memory)
+        for name in names { #expect(try await !isReplayed(name, key: "chosen", in: old)) }
+        try await forgetGeneratedKeys(in: old)
+        if isTrimmed { try await trim(old, "old") }
+        try await backUp(old, to: "backup")
+        await old.node.stop()
+
+        try restore("backup", to: "new", ["counter": shards])
+        let new = try await start("new", memory: memory)
+        try await forgetGeneratedKeys(in: new)
+        for name in names { #expect(try await isReplayed(name, key: "chosen", in: new)) }
         await new.node.stop()
     }
 

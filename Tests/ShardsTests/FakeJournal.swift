@@ -29,7 +29,8 @@ struct FakeJournal: Equatable {
             sessions[row.client] = row
         }
         for row in checkpoint.keys { keys[[row.entity, row.key]] = row }
-        keys = keys.filter { $0.value.reply.index > checkpoint.keysForgottenThrough }
+        let horizons = checkpoint.keyHorizons
+        keys = keys.filter { horizons.remember($0.value.key, recordedAt: $0.value.reply.index) }
         forgottenOpened = checkpoint.forgottenOpened
         keysForgottenThrough = checkpoint.keysForgottenThrough
         meta = checkpoint.meta
@@ -60,8 +61,8 @@ struct FakeJournal: Equatable {
             sessions: sessions.values.sorted { $0.client < $1.client }, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
         shard.work = .init(work.values)
-        var index = KeyIndex(forgottenThrough: keysForgottenThrough)
-        for row in keys.values { index.insert(KeyIndex.hash(entity: row.entity, key: row.key), at: row.reply.index) }
+        var index = KeyIndexes(forgottenThrough: keysForgottenThrough)
+        index.insert(keys.values.sorted { $0.reply.index < $1.reply.index })
         shard.keyIndex = RestoredKeyIndex(index)
         return shard
     }

@@ -18,12 +18,12 @@ import Testing
         let count = 90_000
         for number in 1...count {
             index.insert(hash(number), at: LogIndex(UInt64(number)))
-            if number > 80_000 { index.forget(through: LogIndex(UInt64(number - 80_000)), remaining: 80_000) }
+            if number > 80_000 { index.forget(through: LogIndex(UInt64(number - 80_000))) }
         }
         let found = (1...count).filter { index.candidates(for: hash($0)).contains(LogIndex(UInt64($0))) }
         #expect(found == Array(10_001...count))
         #expect((count + 1...count + 10_000).count { !index.candidates(for: hash($0)).isEmpty } < 10)
-        for _ in 0..<64 { index.forget(through: LogIndex(UInt64(count - 100)), remaining: 100) }
+        for _ in 0..<64 { index.forget(through: LogIndex(UInt64(count - 100))) }
         #expect(index.count <= 2_000 && index.memoryBytes < 40_000)
         #expect((count - 99...count).allSatisfy { index.candidates(for: hash($0)) == [LogIndex(UInt64($0))] })
     }
@@ -45,7 +45,7 @@ import Testing
         #expect(index.candidates(for: 0) == [LogIndex(3), LogIndex(5)])
         index.insert(7, at: far)
         #expect(index.candidates(for: 7) == [LogIndex(5), far])
-        index.forget(through: LogIndex(5), remaining: 1)
+        index.forget(through: LogIndex(5))
         #expect(index.candidates(for: 7) == [far])
     }
 }

@@ -15,8 +15,8 @@ import Testing
     private func days(_ count: Int64) -> Instant { .zero + .seconds(count * 86_400) }
 
     private func set(days count: Int64, on leader: inout Leader, at instant: Instant) throws {
-        let payload = leader.replica.machine.keyWindowRecord(
-            .seconds(count * 86_400), version: 1, wall: .zero, at: instant, salt: .zero)
+        let payload = leader.replica.machine.keyRecord(
+            .rememberKeys(milliseconds: count * 86_400_000), version: 1, wall: .zero, at: instant, salt: .zero)
         leader.log.append(.record, try #require(payload))
         try leader.commit()
     }
@@ -53,7 +53,7 @@ import Testing
         func loads(of key: String, _ change: (inout KeyIndex) -> Void = { _ in }) throws -> (Int, isNew: Bool) {
             var (copy, restored) = (leader, leader.replica.journal.restored)
             var index = try #require(restored.keyIndex.take())
-            change(&index)
+            change(&index.chosen)
             restored.keyIndex = RestoredKeyIndex(index)
             copy.replica.machine = try ShardMachine(
                 runtime: copy.replica.runtime, settings: .init(), restored: restored)
@@ -87,7 +87,7 @@ import Testing
         let first = try #require(try leader.run(.increment(by: 1, .key("a"))))
         try leader.replica.checkpoint()
         try leader.replica.restart()
-        #expect(try leader.send(.increment(by: 1, .key("b"))).code == .overloaded)
+        #expect(try leader.send(.increment(by: 1, .key("b"))).code == .keysFull)
         #expect(try leader.send(.increment(by: 1, .key("a"))) == .done(first))
     }
 

@@ -187,7 +187,7 @@ struct KeyTests {
                 throw Unexpected("\(number) is forgotten too early")
             }
         }
-        #expect(leader.replica.machine.keys.count == 10)
+        #expect(leader.replica.machine.keyCount(of: .chosen) == 10)
         #expect(try leader.send(.increment(by: 1, key(3))).isProposal)
         try leader.commit()
         #expect(try leader.replica.ask("alice").json == "15")
@@ -203,7 +203,7 @@ struct KeyTests {
         for number in 0..<30 {
             _ = try leader.run(
                 .increment(by: 1, .key("k\(number)")), wall: WallTime(milliseconds: times[number % times.count]))
-            #expect(leader.replica.machine.keys.count >= min(number + 1, 8))
+            #expect(leader.replica.machine.keyCount(of: .chosen) >= min(number + 1, 8))
         }
         try leader.replica.checkpoint()
         try leader.replica.restart()
@@ -258,7 +258,7 @@ struct KeyTests {
         _ = try leader.run(.increment(by: 1, .key("a")))
         try leader.send(.increment(by: 1, .key("b")))
         try leader.send(.increment(by: 1, .key("c")))
-        #expect(try leader.send(.increment(by: 1, .key("d"))).code == .overloaded)
+        #expect(try leader.send(.increment(by: 1, .key("d"))).code == .keysFull)
         #expect(try leader.send(.increment(by: 1, .key("b"))) == .attach(LogIndex(3)))
         #expect(try leader.send(.increment(by: 1)).isProposal)
     }

@@ -75,7 +75,7 @@ import Testing
         #expect(agingRecord(after: 600) == nil, "once is enough")
         leader.log.append(.record, record)
         try leader.commit()
-        #expect(leader.replica.machine.keys.count == 8)
+        #expect(leader.replica.machine.keyCount(of: .chosen) == 8)
         #expect(try refusal(after: 600) == nil)
     }
 
@@ -97,9 +97,9 @@ import Testing
         for number in 0..<12 { try old(number, wall: number == 3 ? .max : 1_700_000_000_000) }
         _ = try leader.run(.increment(by: 1), at: .zero)
         _ = try leader.run(.increment(by: 1), at: .zero + .seconds(599))
-        #expect(leader.replica.machine.keys.count == 12)
+        #expect(leader.replica.machine.keyCount(of: .chosen) == 12)
         _ = try leader.run(.increment(by: 1), at: .zero + .seconds(600))
-        #expect(leader.replica.machine.keys.count == 8)
+        #expect(leader.replica.machine.keyCount(of: .chosen) == 8)
         let image = try leader.replica.image()
         var follower = try Replica(settings: Self.settings)
         try follower.follow(leader.log)

@@ -63,8 +63,8 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: 'a shard has reached its limit of idempotency keys, and rejects commands that have a new key'
-          runbook: 'Raise `--keys-max` if the nodes have enough memory and disk space. Alternatively, keep keys for a shorter time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then forgotten immediately, so a command that is retried after that time is applied twice. If you have just upgraded, first run `holdfast cluster finalize`, which raises the default limit but makes a downgrade impossible.'
+          summary: 'a node or shard has reached its limit of idempotency keys, and rejects commands that have a new key'
+          runbook: 'Give the nodes more memory or add nodes, or raise `--keys-max` if the problem names a shard. Alternatively, keep keys for a shorter time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then forgotten immediately, so a command that is retried after that time is applied twice. `holdfast cluster status` names the kind and the time that is left.'
       - alert: HoldfastOpenFiles
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="open-files"})'
         for: 15s
@@ -140,8 +140,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'a shard has reached half of its limit of idempotency keys'
-          runbook: 'Raise `--keys-max` if the nodes have enough memory and disk space. Alternatively, keep keys for a shorter time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then forgotten immediately, so a command that is retried after that time is applied twice. If you have just upgraded, first run `holdfast cluster finalize`, which raises the default limit but makes a downgrade impossible.'
+          summary: 'a node or shard has reached half of its limit of idempotency keys'
+          runbook: 'Give the nodes more memory or add nodes, or raise `--keys-max` if the problem names a shard. Alternatively, keep keys for a shorter time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then forgotten immediately, so a command that is retried after that time is applied twice. `holdfast cluster status` names the kind and the time that is left.'
       - alert: HoldfastWalHeld
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="wal-held"})'
         for: 2m

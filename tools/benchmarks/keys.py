@@ -26,7 +26,6 @@ def keys(run: Run) -> None:
         return [mebibytes * 2**20 / count]
 
     with Holdfast(run, 1) as few, Holdfast(run, 1) as many:
-        few.command("kinds", "set", "counter", "--remember-keys", "35d")
         many.stop()
         output_of(run.programs / "BenchKeys", "fill", many.data, count, timeout=3_600)
         run.figure(f"{count:,} keys: bytes of disk for each", [many.disk_bytes() / count])

@@ -19,7 +19,7 @@ public struct EngineSettings: Sendable {
     /// The memory for the entities of all shards. Beyond it, unchanged ones leave memory until they are needed again.
     /// If nil, a node takes an eighth of its machine's or container's memory, and at most 1 GiB.
     public var entityMemoryBytes: Int?
-    /// The memory of the machine or container, which limits the timers of all shards.
+    /// The memory of the machine or container, which limits the timers and idempotency keys of all shards.
     package var machineMemoryBytes = Int.max
     /// The versions of Holdfast's own formats that this node supports. A cluster that it founds starts with the newest.
     package var formats: ClosedRange<UInt32> = FormatVersion.oldest...FormatVersion.newest

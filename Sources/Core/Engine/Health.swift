@@ -122,17 +122,17 @@ extension Engine {
         health.starts = identity.starts.count
         health.archiveRestorable = directoryReplica?.servingTerm.flatMap { archiveWatch.restorable(in: $0) }
         var lag: [NodeID: EngineHealth.PeerLag] = [:]
+        let nodeKeysRatio = Double(max(keyCount(of: .chosen), keyCount(of: .generated))) / Double(max(1, nodeKeysMax))
         for replica in replicas {
             health.uncommitted += replica.callers.entries.count
             for case .decision in replica.callers.confirmed.lazy.map(\.content) { health.uncommitted += 1 }
             health.loading += replica.callers.parkedCount
             health.ownerless += replica.callers.queue.count
             if let replica = replica.asShard {
-                let count = replica.shard.keyCount
-                let known = health.keys[replica.kind] ?? (0, 0)
-                health.keys[replica.kind] = (
-                    known.count + count, max(known.ratio, Double(count) / Double(max(1, keysMax)))
-                )
+                let counts = BySort { replica.shard.keyCount(of: $0) }
+                let ratio = Double(max(counts.chosen, counts.generated)) / Double(max(1, settings.shard.keysMax))
+                let known = health.keys[replica.kind] ?? (0, nodeKeysRatio)
+                health.keys[replica.kind] = (known.count + counts.chosen + counts.generated, max(known.ratio, ratio))
             }
             guard replica.raft.role == .leader else { continue }
             health.led += 1

@@ -85,7 +85,7 @@ extension Engine {
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
         var found = status.diagnosis + diskProblems + formProblems + shardProblems + findArchiveProblems() + others
         found += status.copyProblems(of: directory?.kinds ?? [])
-        found += findCatchUpProblems()
+        found += findCatchUpProblems() + keyProblems
         if isCoordinator { found += coordinatorProblems }
         if let migrationProblem { found.append(migrationProblem) }
         if let recovery = recoveryProblem {
@@ -183,8 +183,7 @@ extension Engine {
             let isAhead = ahead > ShardTime.tolerance
             // The other problems keep a replica active.
             guard
-                replica.isActive || !replica.shard.quarantines.isEmpty || !quarantine[replica.group].isEmpty
-                    || hasManyKeys(replica) || isAhead
+                replica.isActive || !replica.shard.quarantines.isEmpty || !quarantine[replica.group].isEmpty || isAhead
             else { continue }
             func add(_ type: ProblemType, target: String = "", _ message: String) {
                 let subject = target.isEmpty ? replica.kind : "\(replica.kind)/\(target)"
@@ -200,13 +199,6 @@ extension Engine {
                 .map { String(decoding: $0, as: UTF8.self) }
             if !quarantined.isEmpty {
                 add(.quarantine, "has \(Problem.list(quarantined.sorted().map { "“\($0)”" })) in quarantine")
-            }
-            if hasManyKeys(replica) {
-                let keys = keys(of: replica)
-                add(
-                    keys.count >= keys.max ? .keysFull : .keysHigh,
-                    "remembers \(keys.count) of at most \(keys.max) idempotency keys, each for \(keys.rememberSeconds) s"
-                )
             }
             for backlog in replica.shard.backlogs() {
                 let queue = backlog.queue

@@ -38,6 +38,8 @@ package enum Action: Hashable, Sendable {
     case compareBytes
     /// From now on the shard remembers idempotency keys for this long. From format 4 on.
     case rememberKeys(milliseconds: Int64)
+    /// From now on the shard keeps generated keys for a shorter time than chosen ones. From cluster format 10 on.
+    case separateKeys
 }
 
 /// What is kept forever about an erased entity: a keyed hash of its id, the erasure's revision, so that a new entity of
@@ -215,7 +217,7 @@ package struct Parked: Codable, Hashable, Sendable {
 extension Action: Codable {
     private enum Key: String, CodingKey {
         case tell, timer, cancel, perform, done, park, retry, drop, erase, erasedKeys, quarantine, release
-        case compareBytes, rememberKeys
+        case compareBytes, rememberKeys, separateKeys
         case restored = "lineage"
     }
 
@@ -240,6 +242,7 @@ extension Action: Codable {
             case .erase: .erase(try values.decode(Erasure.self, forKey: key))
             case .erasedKeys: .erasedKeys(try values.decode(KeyHashes.self, forKey: key))
             case .compareBytes: .compareBytes
+            case .separateKeys: .separateKeys
             case .rememberKeys: .rememberKeys(milliseconds: try values.decode(Int64.self, forKey: key))
             case .quarantine: .quarantine(try values.decode(String.self, forKey: key))
             case .release: .release(try values.decode(String.self, forKey: key))
@@ -260,6 +263,7 @@ extension Action: Codable {
         case .restored(let hash): try values.encode(hash, forKey: .restored)
         case .erase(let erasure): try values.encode(erasure, forKey: .erase)
         case .erasedKeys(let keys): try values.encode(keys, forKey: .erasedKeys)
+        case .separateKeys: try values.encode(true, forKey: .separateKeys)
         case .compareBytes: try values.encode(true, forKey: .compareBytes)
         case .rememberKeys(let milliseconds): try values.encode(milliseconds, forKey: .rememberKeys)
         case .quarantine(let entity): try values.encode(entity, forKey: .quarantine)
@@ -332,6 +336,7 @@ extension Action {
         case .restored(let hash): json.member("lineage", hash)
         case .erase(let erasure): json.member("erase", erasure)
         case .erasedKeys(let keys): json.member("erasedKeys", keys)
+        case .separateKeys: json.member("separateKeys", true)
         case .compareBytes: json.member("compareBytes", true)
         case .rememberKeys(let milliseconds): json.member("rememberKeys", milliseconds)
         case .quarantine(let entity): json.member("quarantine", entity)

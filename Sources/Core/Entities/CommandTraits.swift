@@ -66,6 +66,22 @@ public protocol RefusedMessagesQuery<Target>: Query {
     static func refusals(in reply: Reply) -> [String]
 }
 
+/// A command that begins or ends a call whose end is stored under the caller's idempotency key, as a ledger's hold does.
+///
+/// A shard that has no room for more keys refuses to begin such a call, and still lets an open one end.
+public protocol CallStepCommand<Target>: Command {
+    /// Nil if this command is neither.
+    var callStep: CallStep? { get }
+}
+
+/// Where a ``CallStepCommand`` stands in its call.
+public enum CallStep: Sendable {
+    /// The work has not begun, so a failure costs nothing.
+    case first
+    /// The work is done.
+    case last
+}
+
 extension Command {
     /// The refusal with its `expiresAt`, if it has one.
     package static func refusal(_ refusal: Refusal, expiringAt moment: Moment?) -> (refusal: Refusal, advice: String?) {
@@ -84,6 +100,14 @@ extension Command {
 extension Entity {
     package static func command(named name: String) -> (any Command.Type)? {
         commands.listed.first { $0.name == name }?.type
+    }
+
+    package static func callStep(ofCommand name: String, payload: [UInt8]) -> CallStep? {
+        func step(of type: (some CallStepCommand).Type) -> CallStep? {
+            (try? JSON.decode(type, from: payload))?.callStep
+        }
+        guard let type = command(named: name) as? any CallStepCommand.Type else { return nil }
+        return step(of: type)
     }
 
     package static var refusedMessagesQuery: (any RefusedMessagesQuery.Type)? {

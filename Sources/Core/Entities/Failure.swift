@@ -87,6 +87,10 @@ extension Failure.Code {
     public static let overloaded = Self("overloaded")
     /// The command would add to a shard's messages, effects or timers, which are at their bound; nothing was done.
     public static let backlogFull = Self("backlog-full")
+    /// The shard or its node has no room for another idempotency key; nothing was done.
+    public static let keysFull = Self("keys-full")
+    /// A generated key is too old for a retry, and the shard does not know it. Its command may have taken effect.
+    public static let keyExpired = Self("key-expired")
     /// The command took effect, but its messages and effects have not ended yet.
     public static let unfinished = Self("unfinished")
     /// No node that could respond was reached, or the calling task was cancelled first.

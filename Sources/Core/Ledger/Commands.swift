@@ -219,3 +219,18 @@ extension Ledger {
         }
     }
 }
+
+extension Ledger.Reserve: CallStepCommand {
+    /// Only the attempt of a call is settled under a key that its caller has chosen.
+    public var callStep: CallStep? { Hold.call(of: hold) == nil ? nil : .first }
+}
+
+extension Ledger.Settle: CallStepCommand {
+    /// It ends a hold.
+    public var callStep: CallStep? { .last }
+}
+
+extension Ledger.Release: CallStepCommand {
+    /// It ends a hold.
+    public var callStep: CallStep? { .last }
+}

@@ -9,7 +9,10 @@ public enum FormatVersion {
     /// The oldest version that this program writes and sends, which is the newest of the previous release. A cluster
     /// with a lower floor rises to it at its start.
     public static let oldest: UInt32 = 9
-    public static let newest: UInt32 = 10
+    package static let newest: UInt32 = 10
+
+    /// Shards keep generated idempotency keys apart from chosen ones, which needs journal schema 11.
+    package static var separateKeys: UInt32 { 10 }
 
     /// The releases whose newest wire version this is, for messages.
     package static func releases(withVersion version: UInt16) -> String {

@@ -22,6 +22,13 @@ extension ClusterStatus {
         return reported.contains(coordinator) ? Problem.list(nodes: reported) : "node \(coordinator) and perhaps others"
     }
 
+    /// What an upgraded cluster still lacks; nil once it is finalized.
+    package var untilFinalized: String? {
+        guard format < FormatVersion.newest else { return nil }
+        return "Until `holdfast cluster finalize`, an idempotency key lasts ten minutes instead of 35 days, unless its "
+            + "kind has a time of its own. Finalize when you no longer need to go back to the previous release."
+    }
+
     /// Whether a node is known not to run a kind. It is unknown until the node has connected and reported its kinds.
     package func isLacking(_ kind: String, on node: NodeID) -> Bool {
         guard let kinds = programs.first(where: { $0.node == node })?.kinds else { return false }

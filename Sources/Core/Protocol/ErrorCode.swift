@@ -112,6 +112,13 @@ package struct ErrorCode: Sendable {
         ErrorCode("join", nil, [69], "No seed node responded, or the cluster rejected this node."),
         ErrorCode("journal", nil, [74], "The journal cannot be used, or its disk failed."),
         ErrorCode(
+            "key-expired", 504, [75],
+            "A client was given a generated key that is more than ten minutes old, and the shard does not know it. Its "
+                + "command may have taken effect, so it was not sent again. Look at the entity's history."),
+        ErrorCode(
+            "keys-full", 503, [69],
+            "The node or shard has no room for another idempotency key. The message names the kind and the remedies."),
+        ErrorCode(
             "kind-not-running", 503, [], "This node does not run the kind's code. Send the request to another node."),
         ErrorCode(
             "kind-not-tagged", 400, [64],

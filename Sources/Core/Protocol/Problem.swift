@@ -126,10 +126,10 @@ package enum ProblemType: String, CaseIterable, Sendable {
 
     private static let keysAdvice =
         """
-        Raise `--keys-max` if the nodes have enough memory and disk space. Alternatively, keep keys for a shorter \
-        time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then forgotten immediately, so a \
-        command that is retried after that time is applied twice. If you have just upgraded, first run `holdfast \
-        cluster finalize`, which raises the default limit but makes a downgrade impossible.
+        Give the nodes more memory or add nodes, or raise `--keys-max` if the problem names a shard. Alternatively, \
+        keep keys for a shorter time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then \
+        forgotten immediately, so a command that is retried after that time is applied twice. `holdfast cluster \
+        status` names the kind and the time that is left.
         """
 
     private var texts: (summary: String, advice: String) {
@@ -206,10 +206,10 @@ package enum ProblemType: String, CaseIterable, Sendable {
             )
         case .keysFull:
             (
-                "a shard has reached its limit of idempotency keys, and rejects commands that have a new key",
+                "a node or shard has reached its limit of idempotency keys, and rejects commands that have a new key",
                 Self.keysAdvice
             )
-        case .keysHigh: ("a shard has reached half of its limit of idempotency keys", Self.keysAdvice)
+        case .keysHigh: ("a node or shard has reached half of its limit of idempotency keys", Self.keysAdvice)
         case .openFiles:
             (
                 "the limit of open files is reached, and new connections wait",

@@ -3,10 +3,10 @@ package import HoldfastPrimitives
 
 /// The idempotency keys that a shard remembers, from its owner. The JSON keys are part of the public interface.
 package struct ShardKeys: Codable, Hashable, Sendable {
-    /// How long it remembers each at least.
+    /// How long it remembers each chosen key at least.
     package var rememberSeconds: Int64
     package var count: Int
-    /// With this many, it refuses commands with new keys.
+    /// With this many of one sort, it refuses commands with new keys.
     package var max: Int
 
     package init(window: Span, count: Int, max: Int) {

@@ -172,6 +172,7 @@ extension ShardMachine {
             proposal.outcome = CommandResult(json: reply)
             proposal.actions = actions
         }
+        try checkRoomForKey(of: command, isAccepted: proposal.value != nil)
         try complete(&proposal, of: command, &record)
         return .propose(StagedRecord(record.encoded(), proposal))
     }

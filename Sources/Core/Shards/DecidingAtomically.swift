@@ -86,25 +86,23 @@ extension ShardMachine {
         throws(Failure) -> [(position: Int, reply: StoredReply)]?
     {
         var replies: [(position: Int, reply: StoredReply)] = []
-        var lackOfRoom: Failure?
         for (position, command) in commands.enumerated() {
             do throws(Failure) {
                 if let reply = try earlierReply(to: command, fingerprints[position]) {
                     replies.append((position, reply))
                 }
             } catch {
-                // Another entity may have stored a refusal, which a retry gets even from a shard without room for keys.
-                guard error.code == .overloaded else { throw error.naming(command.entity) }
-                lackOfRoom = error
+                throw error.naming(command.entity)
             }
         }
         if let refusal = replies.first(where: \.reply.outcome.isRefusal) { return [refusal] }
-        guard let first = replies.lazy.map(\.reply.index).min() else {
-            if let lackOfRoom { throw lackOfRoom }
-            return nil
-        }
+        guard let first = replies.lazy.map(\.reply.index).min() else { return nil }
         // Keys are forgotten in the order of the log, and the boundary can lie inside a run.
-        if replies.count < commands.count, first == keys.forgottenThrough.next { throw Self.forgotten }
+        if replies.count < commands.count, case .key(let key)? = commands[0].request,
+            first == keys.horizons[KeySort(of: key)].next
+        {
+            throw Self.forgotten
+        }
         // Otherwise the key was used for another set of entities.
         guard replies.count == commands.count, replies.allSatisfy({ $0.reply.index - first < commands.count }) else {
             throw Self.conflict.naming(commands[replies[0].position].entity)

@@ -1,6 +1,6 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
-public import HoldfastPrimitives
+package import HoldfastPrimitives
 
 /// An entry whose record concerns the shard and no entity. Each also advances the shard's age.
 ///
@@ -45,19 +45,5 @@ extension ShardMachine {
         case .actions(let json, let version): (details.actions, details.version) = (json, version ?? runtime.version)
         }
         return EntryRecord(at: clock.time, details: details).encoded()
-    }
-
-    /// The payload of `ShardEntry.aging`, if half of the room for request ids is used, it frees some, and none was
-    /// requested since; nil otherwise.
-    ///
-    /// Without it, a shard that refuses all commands for lack of room would never append the entry that makes room.
-    public mutating func agingRecord(wall: WallTime, at instant: Instant, salt: UniqueID) -> [UInt8]? {
-        clock.read(at: instant, wall: wall)
-        guard keys.count >= settings.keysMax / 2,
-            keys.timeUntilRoom(at: clock.reading) == .zero,
-            agedFor != keys.forgottenThrough
-        else { return nil }
-        agedFor = keys.forgottenThrough
-        return payload(of: .aging, wall: wall, at: instant, salt: salt)
     }
 }

@@ -87,10 +87,13 @@ public struct ShardMachine: Sendable {
     var proposals = Proposals()
     /// The last record that was applied; kept for its buffers.
     var lastRecord: EntryRecord?
-    /// The value of `keys.forgottenThrough` when this owner last proposed an entry to make room.
-    var agedFor: LogIndex?
+    /// The value of `keys.horizons` when this owner last proposed an entry to make room.
+    var agedFor: KeyHorizons?
     /// The newest key window that this owner has proposed.
     var proposedKeyWindow: Span?
+    var hasProposedKeySeparation = false
+    /// The keys of all replicas on this node, for each sort of which it has many.
+    var keysOfNode = BySort<KeyUsage?> { _ in nil }
     /// Entities whose stored state this program cannot read, and that are being rebuilt from their events.
     var rebuilding: Set<[UInt8]> = []
     /// Partly rebuilt entities: long histories are read in parts, so that other requests are not delayed.
@@ -130,7 +133,7 @@ public struct ShardMachine: Sendable {
             forgottenOpened: .min)
         keys = KeyTable(
             settings: settings, forgottenThrough: restored.keysForgottenThrough, meta,
-            index: restored.keyIndex.take())
+            indexes: restored.keyIndex.take())
         work = parsed.work
         version = meta.version
         quarantines = meta.quarantines
@@ -177,6 +180,7 @@ public struct ShardMachine: Sendable {
         clock.lostLeadership()
         agedFor = nil
         proposedKeyWindow = nil
+        hasProposedKeySeparation = false
         schedule = nil
         isWorking = false
         pepper = nil

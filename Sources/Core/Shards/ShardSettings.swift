@@ -6,7 +6,8 @@ public struct ShardSettings: Hashable, Sendable {
     package var sessionRepliesMax = 4_096
     /// Bytes of unacknowledged replies of one session. Beyond it, its requests are refused as overload.
     package var sessionReplyBytesMax = 8 << 20
-    /// With this many keys remembered, commands with new keys are refused as overload.
+    /// With this many idempotency keys of one sort, chosen or generated, a shard refuses commands with new ones. The
+    /// node's memory may allow fewer.
     public var keysMax = 100_000_000
     /// With this many open messages to one kind, or effects for one handler, commands that add to them are refused.
     public var workMax = 16_384
@@ -36,8 +37,11 @@ public struct ShardSettings: Hashable, Sendable {
         package var sessionBytesMax = 64 << 20
         /// Idempotency keys that are always remembered.
         package var keysMin = 100_000
-        /// How long each key is remembered at least, by the shard's age, unless an entry sets another time.
-        package var keysFor = Span.seconds(600)
+        /// How long a generated key is remembered at least, by the shard's age. Until `Action.separateKeys`, it is also
+        /// the default for chosen keys.
+        package var keysFor = GeneratedKey.lifetime
+        /// The default for chosen keys afterwards. It covers a monthly job, and a payment provider's retries.
+        package var chosenKeysFor = Span.seconds(35 * 86_400)
         /// Keys are forgotten in buckets of this many.
         package var keysPerBucket = 4_096
     }
@@ -52,18 +56,19 @@ public struct ShardSettings: Hashable, Sendable {
 }
 
 extension ShardSettings {
-    /// How long idempotency keys of all kinds are remembered at least: 1 second to 3650 days, rounded up to seconds.
+    /// How long the keys that callers choose are remembered at least, in all kinds: up to 3650 days, rounded up to
+    /// seconds. The default is 35 days.
     ///
-    /// A shard's owner sets this time for the shard, unless a longer one was set before. The shard keeps it when the
-    /// setting is removed. For one kind, use `entities(_:shards:rememberKeysFor:)` or `holdfast kinds set`.
+    /// A shard's leader lengthens the shard's time to this, and the shard keeps it when the setting is removed. For one
+    /// kind, use `entities(_:shards:rememberKeysFor:)`. Only `holdfast kinds set` shortens the time.
     public var keysRememberedFor: Duration {
-        get { Duration(requestedKeyWindow ?? Memory().keysFor) }
+        get { Duration(requestedKeyWindow ?? Memory().chosenKeysFor) }
         set { requestedKeyWindow = newValue.span }
     }
 
     /// `keysRememberedFor` as the owners set it; nil for the default.
     package var keyWindow: Span? {
-        guard let window = requestedKeyWindow, window != Memory().keysFor else { return nil }
+        guard let window = requestedKeyWindow else { return nil }
         let seconds = window.nanoseconds / 1_000_000_000 + (window.nanoseconds % 1_000_000_000 > 0 ? 1 : 0)
         return .seconds(min(max(seconds, Limits.keyWindowSeconds.lowerBound), Limits.keyWindowSeconds.upperBound))
     }

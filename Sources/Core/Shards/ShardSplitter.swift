@@ -242,7 +242,7 @@ package struct ShardSplitter {
         if meta.work.rows != nil { meta.work.rows = state.work.count }
         meta.quarantines = meta.quarantines.filter(isOwn)
         keys.sort()
-        meta.buckets = Self.recount(meta.buckets, keys)
+        meta.buckets = Self.recount(meta.buckets, keys.filter { [recent = state.keyHorizons.generated] in $0 > recent })
         state.meta = meta.json()
         return state
     }
@@ -267,7 +267,7 @@ package struct ShardSplitter {
     }
 
     /// Counts only these keys, so that each new shard has room for as many as the old one had.
-    private static func recount(_ buckets: [KeyTable.Bucket], _ keys: [LogIndex]) -> [KeyTable.Bucket] {
+    private static func recount(_ buckets: [KeyRetention.Bucket], _ keys: [LogIndex]) -> [KeyRetention.Bucket] {
         var rest = keys[...]
         return buckets.compactMap { bucket in
             var bucket = bucket

@@ -116,8 +116,10 @@ package final class Calls {
         perform()
     }
 
-    /// False if the failure must be passed to a remote caller.
+    /// False if the failure must be passed to the caller.
     private func mayRetry(_ correlation: UInt64, after failure: RequestFailure) -> Bool {
+        // Room for keys may take days to come, and the message says what to do.
+        if failure.failure.code == .keysFull { return false }
         guard let caller = remoteCaller(of: correlation) else { return true }
         if failure.failure.code == .overloaded { return caller.waitsOutOverload() }
         // A remote caller holds a connection, of which a proxy may have only a few hundred for all shards. So no new

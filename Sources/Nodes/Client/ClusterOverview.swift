@@ -22,6 +22,8 @@ public struct ClusterOverview: Encodable, Sendable {
     package var problems: [Problem]
     /// Why the cluster would not survive the loss of a zone.
     package var zoneWarning: String?
+    /// What waits for `holdfast cluster finalize`; nil once that has run.
+    package var untilFinalized: String?
     /// Why it is not settled.
     package var unsettledReason: String?
 
@@ -114,6 +116,7 @@ public struct ClusterOverview: Encodable, Sendable {
         coordinator = 0
         settled = false
         unsettledReason = "no coordinator responds"
+        untilFinalized = nil
     }
 
     /// From the coordinator's answer.
@@ -123,6 +126,7 @@ public struct ClusterOverview: Encodable, Sendable {
         unsettledReason = status.unsettledReason
         settled = unsettledReason == nil
         zoneWarning = status.zoneWarning
+        untilFinalized = status.untilFinalized
         problems = status.problems
         members = status.members.map { member in
             MemberLine(

@@ -112,7 +112,7 @@ public struct EntityReference<E: Entity>: Sendable {
     /// use ``withCancellation()``.
     /// - Parameters:
     ///   - requestID: any text of 1 to 255 bytes without control characters; the same id sent again (also by another
-    ///     process, within the kind's key window: 10 minutes by default) gives the first answer. By default the client
+    ///     process, within the kind's key window: 35 days by default) gives the first answer. By default the client
     ///     numbers its commands itself.
     ///   - revision: the entity's expected revision, as from `state()`: nothing happens at another one. A command that
     ///     took effect before, under the same request id, gets its first answer.
@@ -135,10 +135,7 @@ public struct EntityReference<E: Entity>: Sendable {
         } catch {
             throw .notCommitted(error)
         }
-        var response = await channel.perform(.command(encoded), timeout: timeout)
-        if matchesKeyOnly, response.isKeyConflict {
-            response = await channel.storedResponse(of: bytes, underKeyOf: encoded, timeout: timeout) ?? response
-        }
+        let response = await channel.send(encoded, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
         do throws(CommandError<C.Refusal>) {
             let receipt = try C.receipt(from: CommandResponse(response, kind: E.kind))
             // A command without a log entry has no messages or effects to wait for.

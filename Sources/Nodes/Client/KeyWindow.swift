@@ -3,10 +3,10 @@ internal import HoldfastPrimitives
 package import HoldfastProtocol
 
 extension ClusterAccess {
-    /// Like `entities(_:shards:)`, and makes the kind remember request ids for this long, instead of 10 minutes.
+    /// Like `entities(_:shards:)`, and makes the kind remember request ids for this long, instead of 35 days.
     ///
-    /// A longer time that was set before stays, so that no start of a program makes the cluster forget; only
-    /// `holdfast kinds set` shortens it. Each remembered id takes about 10 bytes of memory on every replica.
+    /// This never shortens the time, so that no start of a program makes the cluster forget; only
+    /// `holdfast kinds set` does. Each remembered id takes about 10 bytes of memory on every replica.
     /// - Parameter window: 1 second to 3650 days; rounded up to seconds.
     public func entities<E: Entity>(_ kind: E.Type, shards: Int, rememberKeysFor window: Duration)
         async throws(Failure) -> EntityCollection<E>

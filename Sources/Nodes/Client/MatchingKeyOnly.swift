@@ -39,12 +39,6 @@ extension EntityCollection {
     }
 }
 
-extension Response {
-    var isKeyConflict: Bool {
-        if case .failed(let failed) = self { failed.failure.code == .conflict } else { false }
-    }
-}
-
 extension ClusterAccess {
     /// The response that an entity has stored under a command's key, or the failure to read it; nil if there is none.
     func storedResponse(of entity: [UInt8], underKeyOf command: EntityCommand, timeout: Duration) async -> Response? {
@@ -53,8 +47,12 @@ extension ClusterAccess {
             kind: command.kind, entity: entity, name: StableName.keyLookup, payload: [], request: command.request)
         lookup.isCancellable = command.isCancellable
         let response = await perform(.command(lookup), timeout: timeout)
-        if case .answered = response { return nil }
-        return response
+        switch response {
+        case .answered: return nil
+        // A lookup that fails says nothing about the attempt that used the key.
+        case .failed(let failure) where failure.outcome != .invalid: return .failed(failure.withEarlierAttempt)
+        default: return response
+        }
     }
 
     /// The same for an atomic request. A refusal is stored only by the entity that refused.

@@ -89,7 +89,7 @@ public enum Backups {
         try JournalReader.makeSingleFile(path)
         let size = try FileManager.default.attributesOfItem(atPath: path)[.size] as? Int ?? 0
         let manifest = BackupManifest(
-            schema: JournalFile.newestSchema, cluster: cut.cluster.description, takenAt: time,
+            schema: try schema(of: path), cluster: cut.cluster.description, takenAt: time,
             heldMilliseconds: cut.heldMilliseconds, fileBytes: size,
             shards: cut.shards.map { shard in
                 BackupManifest.Shard(
@@ -101,6 +101,13 @@ public enum Backups {
         let backup = try BackupSource(folder: folder)
         defer { backup.reader.close() }
         return (manifest, try backup.verify(progress: verifying), cut.messagesUnderWay)
+    }
+
+    /// Until a cluster is finalized, the previous release can restore its backups.
+    private static func schema(of path: String) throws -> Int {
+        let reader = try JournalReader(file: path)
+        defer { reader.close() }
+        return JournalFile.schemaNeeded(atFormat: try reader.replayDirectory().formatFloor)
     }
 
     /// Reads all of a backup, recomputes every checksum, and compares them with the manifest.

@@ -38,7 +38,7 @@ package enum Exporter {
         let lineage = directory.acts.filter(\.isOfLineage)
         try write(
             ExportLine.Header(
-                format: ExportLine.newestFormat,
+                format: ExportLine.newestFormat - (directory.formatFloor > FormatVersion.oldest ? 0 : 1),
                 cluster: try reader.identity().cluster?.description ?? "",
                 exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
@@ -76,8 +76,9 @@ package enum Exporter {
 /// A line of an export. `docs/reference/journal-format.md` describes them.
 enum ExportLine {
     /// The version of the export; programs that know only lower ones refuse the file. Format 2 has entries before
-    /// a checkpoint, format 3 also has tagged kinds, and format 4 has the times of erasures in a checkpoint.
-    static let newestFormat = 4
+    /// a checkpoint, format 3 also has tagged kinds, and format 4 has the times of erasures in a checkpoint. Format 5
+    /// has the entries of cluster format 10, so the previous release can import an export until the cluster is finalized.
+    static let newestFormat = 5
 
     /// The first line.
     struct Header: Codable {

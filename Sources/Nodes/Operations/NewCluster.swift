@@ -25,6 +25,7 @@ enum NewCluster {
         _ fill: (JournalFile, UniqueID) throws -> Void
     ) throws -> [String]? {
         let file = try JournalFile.openRecovered(directory: folder)
+        file.isFinalized = true
         let absent: [String]
         do {
             try fill(file, UniqueID.random())

@@ -33,6 +33,7 @@ public final class Journal: Sendable {
     /// The same for its loads.
     private let loadReads: [LoadThread]
     private let traceQueue = TraceQueue()
+    private let isFinalized = Atomic(false)
 
     /// Opens, locks and recovers the journal in `directory`; creates it if `options` allow it. Blocks, so never call it
     /// on an event loop.
@@ -85,6 +86,12 @@ public final class Journal: Sendable {
         historyReads = ReadThread("journal-history", readers.history, hop)
         listReads = readers.lists.map { ReadThread("journal-list", $0, hop) }
         loadReads = (0..<LoadThread.count).map { [reads] _ in LoadThread(openReader, fallback: reads, hop) }
+    }
+
+    /// Lets the file use the newest schema once the previous release cannot open it again. Cheap if repeated.
+    package func follow(formatFloor floor: UInt32) {
+        guard floor > FormatVersion.oldest, !isFinalized.exchange(true, ordering: .relaxed) else { return }
+        writing.submit { [writer] in writer.noteFinalized() }
     }
 
     /// Writes a batch in a transaction and flushes it. On success it is durable on this node.

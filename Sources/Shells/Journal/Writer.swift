@@ -148,6 +148,8 @@ final class Writer: @unchecked Sendable {
         }
     }
 
+    func noteFinalized() { file.isFinalized = true }
+
     /// Makes `drain` give up on batches that cannot be written. Safe on any thread.
     func beginClosing() { isClosing.withLock { $0 = true } }
 

@@ -62,8 +62,8 @@ struct Scenario {
     /// Whether a checkpoint takes so long to read and send that the shard trims several times meanwhile.
     private(set) var hasLongCopies = false
 
-    /// How many machines speak a wire version without pipelined messages, as during a rolling upgrade.
-    var olderHosts = 0
+    /// When the operator finalizes a cluster that began with the previous release's format; nil for a new cluster.
+    private(set) var finalizedAfter: Span?
 
     /// Whether unread events are retained, if the feed has readers.
     var retainsUnread = false
@@ -94,8 +94,6 @@ struct Scenario {
         // Atomic requests need every node upgraded, and their checks need every key remembered.
         if isAtomic { return }
         drawKeyWindows(seed: seed)
-        var upgrade = RandomGenerator(seed: seed, name: "upgrade")
-        if load == .purses, upgrade.chance(1, of: 5) { olderHosts = Int.random(in: 1..<nodes, using: &upgrade) }
     }
 
     /// There are enough shards for all nodes, and faults last longer, as the joins take a part of that time.
@@ -115,6 +113,10 @@ struct Scenario {
         settings.shard.memory.keysPerBucket = own.pick([1, 3])
         settings.shard.memory.keysFor = own.milliseconds(1, 1_000)
         keyWindows = (0..<3).map { _ in (own.milliseconds(500, 2_500), own.pick([1, 1, 2, 3_600])) }
+        settings.shard.memory.chosenKeysFor = settings.shard.memory.keysFor * own.pick([1, 2, 5])
+        guard own.chance(1, of: 2) else { return }
+        settings.formats = FormatVersion.oldest...FormatVersion.oldest
+        finalizedAfter = own.milliseconds(500, 5_000)
     }
 
     /// With one entry for each round trip, a learner may receive little more than the callers write.

@@ -46,7 +46,7 @@ import HoldfastShards
         for shard in shards {
             let (group, term) = (shard.descriptor.group, shard.log.term)
             var index = shard.log.entries.last?.index ?? shard.log.base.index
-            var (rows, buckets): ([KeyRow], [String]) = ([], [])
+            var rows: [KeyRow] = []
             func checkpoint(meta: String = "") -> ShardCheckpoint {
                 var state = ShardCheckpoint(
                     index: index, term: term, checksum: 0, forgottenOpened: .min, keysForgottenThrough: .zero,
@@ -54,11 +54,7 @@ import HoldfastShards
                 state.keys = exchange(&rows, with: [])
                 return state
             }
-            var unbucketed = 0
-            func endBucket() {
-                if unbucketed > 0 { buckets.append(#"{"through":\#(index),"count":\#(unbucketed),"newest":0}"#) }
-                unbucketed = 0
-            }
+            var count = 0
             for number in 0..<keys where homes[number % entityCount] == shard.descriptor.number {
                 index = index.next
                 let reply = StoredReply(
@@ -68,17 +64,17 @@ import HoldfastShards
                     KeyRow(
                         entity: Array(entity(number).utf8), key: Array(key(number).utf8),
                         recordedAt: WallTime(milliseconds: 1_700_000_000_000), reply: reply))
-                unbucketed += 1
-                if unbucketed == 4_096 { endBucket() }
+                count += 1
                 guard rows.count == 65_536 else { continue }
                 var batch = WriteBatch()
                 batch.stage(group, checkpoint())
                 try file.write(batch)
                 try file.copyWAL(isIdle: true)
             }
-            endBucket()
-            let list = buckets.joined(separator: ",")
-            let meta = #"{"newestKey":0,"keyBuckets":[\#(list)],"age":0,"now":0,"keyWindow":3024000000}"#
+            // As in a shard whose keys have arrived over weeks: their buckets are merged.
+            let older = #"{"through":\#(index),"count":\#(count),"newest":0}"#
+            let separation = #"{"generatedForgottenThrough":\#(index),"olderBuckets":[\#(older)]}"#
+            let meta = #"{"newestKey":0,"keyBuckets":[],"keySeparation":\#(separation),"age":0,"now":0}"#
             let point = SnapshotPoint(
                 index: index, term: term, checksum: 0, configuration: shard.descriptor.configuration)
             var batch = WriteBatch()

@@ -337,7 +337,8 @@ public final class EntityTester<E: Entity> {
                     order: order, due: kept ?? scheduled ?? context.now + .milliseconds(order.after))
             case .cancel(let name): armed[name] = nil
             // Only shards create the other actions.
-            case .done, .park, .retry, .drop, .restored, .erase, .erasedKeys, .compareBytes, .rememberKeys, .quarantine,
+            case .done, .park, .retry, .drop, .restored, .erase, .erasedKeys, .compareBytes, .rememberKeys,
+                .separateKeys, .quarantine,
                 .release:
                 break
             }

@@ -23,7 +23,7 @@ extension Engine {
         } catch {
             replica.tally.counts.rejected += 1
             if error.code == .quarantined { noteQuarantines(among: pending.request.entities, replica) }
-            if error.code == .overloaded, pending.request.isCommand { makeRoom(in: replica) }
+            if error.code == .keysFull { makeRoom(in: replica) }
             reject(pending, RequestFailure(rejection: error))
         }
     }

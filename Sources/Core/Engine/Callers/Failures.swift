@@ -9,7 +9,7 @@ internal import HoldfastShards
 extension RequestFailure {
     /// A shard's reason for not executing a request.
     init(rejection: Failure, by shard: ShardMachine? = nil) {
-        self.init(rejection.code == .overloaded ? .notCommitted : .invalid, rejection)
+        self.init(rejection.code == .overloaded || rejection.code == .keysFull ? .notCommitted : .invalid, rejection)
         if rejection.code == .sessionExpired { sessionEpoch = shard?.nextSessionEpoch }
     }
 

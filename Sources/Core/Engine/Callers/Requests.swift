@@ -148,7 +148,7 @@ extension Engine {
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
-            if failure.code == .overloaded, command.previousMessage == nil { makeRoom(in: replica) }
+            if failure.code == .keysFull { makeRoom(in: replica) }
             reject(pending, RequestFailure(rejection: failure, by: replica.shard))
         }
     }

@@ -6,6 +6,8 @@ struct MemoryBudget {
     fileprivate var nextDivision = Instant.zero
     /// What the shards used at the last division.
     fileprivate var used: [Int] = []
+    /// The keys of all replicas, for each sort that has reached half of its limit.
+    fileprivate(set) var keys = BySort<KeyUsage?> { _ in nil }
     /// They take a few milliseconds.
     fileprivate static let evictionsPerTick = 8_192
 
@@ -31,6 +33,7 @@ extension Engine {
         memoryBudget.nextDivision = now + .seconds(1)
         let shards = Array(replicas.shards)
         limitTimers(of: shards)
+        limitKeys(of: shards)
         // One shard at a time, as it takes a pass over the slots.
         _ = shards.contains { $0.shard.freeSpareSlots() }
         let used = shards.map { $0.shard.entityMemoryBytes }
@@ -50,6 +53,21 @@ extension Engine {
         let room = shards.reduce(settings.machineMemoryBytes / 8 * 7) { $0 - $1.shard.chargedTimerBytes }
         for replica in shards { replica.shard.limitTimers(toAnother: room) }
     }
+
+    /// As with timers, the node can exceed its limit by one second's new keys.
+    private func limitKeys(of shards: [ShardReplica]) {
+        memoryBudget.keys = BySort { sort in
+            guard keyCount(of: sort) > (nodeKeysMax - 1) / 2 else { return nil }
+            return KeyUsage(ofNode: shards.map { $0.shard.keyUsage(of: sort) }, limit: nodeKeysMax)
+        }
+        for replica in shards { replica.shard.limitKeys(by: memoryBudget.keys) }
+    }
+
+    /// The most keys of one sort that the node's memory allows.
+    var nodeKeysMax: Int { KeyUsage.limit(forMemory: settings.machineMemoryBytes) }
+
+    /// In all replicas.
+    func keyCount(of sort: KeySort) -> Int { replicas.shards.reduce(0) { $0 + $1.shard.keyCount(of: sort) } }
 
     /// The estimated bytes of all replicas, by what they are used for.
     var memoryInUse: [String: Int] {

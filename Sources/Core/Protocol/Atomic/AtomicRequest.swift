@@ -106,7 +106,7 @@ package struct AtomicRequest: Hashable, Sendable {
     package func command(key: RequestID?, caller: String? = nil) -> EntityCommand {
         var command = EntityCommand(
             kind: kind, entity: parts[0].entity, name: Self.name, payload: encodedParts,
-            request: key ?? .key(Array(UniqueID.random().description.utf8)), caller: caller)
+            request: key ?? .key(Array(GeneratedKey.make().utf8)), caller: caller)
         command.isAtomic = true
         return command
     }

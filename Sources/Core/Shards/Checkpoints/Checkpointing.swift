@@ -28,8 +28,10 @@ extension ShardMachine {
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result)
         result.rest = ShardMeta(
-            buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
-            version: version, forms: forms, tombstones: erased, quarantines: quarantines, keyWindow: keys.chosenWindow)
+            buckets: Array(keys.retention.recent), keySeparation: keys.retention.separation,
+            newestKey: keys.retention.newest, age: clock.age, now: clock.now, work: stored,
+            version: version, forms: forms, tombstones: erased, quarantines: quarantines,
+            keyWindow: keys.retention.chosenWindow)
         (result.sessions, result.sessionsRemoved) = sessions.takeChanges()
         let channelRows = channels.takeChanges().rows
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
@@ -187,12 +189,24 @@ extension ShardCheckpoint {
         let parsed = try? ShardMeta(json: meta)
         return (parsed?.work.rows, parsed?.tombstones.rowCount)
     }
+
+    package var keyHorizons: KeyHorizons {
+        guard let rest else { return Self.keyHorizons(forgottenThrough: keysForgottenThrough, meta: meta) }
+        return KeyHorizons(chosen: keysForgottenThrough, generated: rest.keySeparation?.generatedForgottenThrough)
+    }
+
+    /// The same for a stored checkpoint.
+    package static func keyHorizons(forgottenThrough: LogIndex, meta: [UInt8]) -> KeyHorizons {
+        let separation = (try? ShardMeta(json: meta))?.keySeparation
+        return KeyHorizons(chosen: forgottenThrough, generated: separation?.generatedForgottenThrough)
+    }
 }
 
 /// A shard's replicated state that has no rows of its own in a checkpoint.
 struct ShardMeta: Sendable {
-    var buckets: [KeyTable.Bucket] = []
-    /// As `KeyTable.newest`.
+    var buckets: [KeyRetention.Bucket] = []
+    var keySeparation: KeyRetention.Separation?
+    /// As `KeyRetention.newest`.
     var newestKey = Int64.min
     /// Nil until the shard has an entry of format 2.
     var age: ShardAge?
@@ -206,7 +220,7 @@ struct ShardMeta: Sendable {
     var tombstones = StoredTombstones()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<[UInt8]> = []
-    /// As `KeyTable.chosenWindow`.
+    /// As `KeyRetention.chosenWindow`.
     var keyWindow: Span?
 }
 
@@ -228,11 +242,13 @@ extension ShardMeta {
             tombstones.hasBlanks = stored.hasBlanks ?? false
             quarantines = Set((stored.quarantines ?? []).map { Array($0.utf8) })
             buckets = stored.keyBuckets
+            keySeparation = stored.keySeparation
             keyWindow = stored.keyWindow.map(Span.milliseconds)
         } catch {
             throw MalformedBytes("the checkpoint's meta value cannot be read: \(error)")
         }
-        guard buckets.allSatisfy({ (1...ShardMeta.bucketCountMax).contains($0.count) }) else {
+        let allBuckets = buckets + (keySeparation?.olderBuckets ?? [])
+        guard allBuckets.allSatisfy({ (1...ShardMeta.bucketCountMax).contains($0.count) }) else {
             throw MalformedBytes("the checkpoint's meta value has an impossible key count")
         }
     }
@@ -242,6 +258,7 @@ extension ShardMeta {
         var stored = Stored(
             newestKey: newestKey, keyBuckets: buckets, age: age?.milliseconds, now: age == nil ? nil : now.milliseconds)
         stored.keyWindow = keyWindow?.milliseconds
+        stored.keySeparation = keySeparation
         if version > 1 { stored.version = version }
         if forms.newest != nil { stored.forms = forms }
         if !tombstones.isEmpty { stored.graveyard = tombstones }
@@ -264,11 +281,13 @@ extension ShardMeta {
         }
     }
 
-    private static let bucketCountMax = 1 << 32
+    private static let bucketCountMax = 1 << 40
 
     private struct Stored: Codable {
         var newestKey: Int64
-        var keyBuckets: [KeyTable.Bucket]
+        var keyBuckets: [KeyRetention.Bucket]
+        /// Written once an entry has separated the sorts of keys.
+        var keySeparation: KeyRetention.Separation?
         /// Written from format 2 on.
         var age: Int64?
         var now: Int64?

@@ -9,7 +9,7 @@ package final class IncomingCheckpoint: @unchecked Sendable {
     private let keepsRows: Bool
     private var checksum = Checksum.Stream()
     private var decoder = CheckpointDecoder()
-    private var keys: KeyIndex?
+    private var keys: KeyIndexes?
     private var tombstones = 0
 
     /// - Parameters:
@@ -40,7 +40,7 @@ package final class IncomingCheckpoint: @unchecked Sendable {
         note(state)
         state.parsed = try? ParsedShard(RestoredShard(state))
         do { try state.parsed?.meta.tombstones.check(rowCount: tombstones) } catch { return nil }
-        let index = keys.take() ?? KeyIndex(forgottenThrough: state.keysForgottenThrough)
+        let index = keys.take() ?? KeyIndexes(forgottenThrough: state.keysForgottenThrough)
         state.parsed?.restored.keyIndex = RestoredKeyIndex(index)
         return state
     }
@@ -48,8 +48,8 @@ package final class IncomingCheckpoint: @unchecked Sendable {
     private func note(_ part: ShardCheckpoint) {
         tombstones += part.tombstones.count
         guard !part.keys.isEmpty else { return }
-        var index = keys.take() ?? KeyIndex(forgottenThrough: part.keysForgottenThrough)
-        for row in part.keys { index.insert(KeyIndex.hash(entity: row.entity, key: row.key), at: row.reply.index) }
+        var index = keys.take() ?? KeyIndexes(forgottenThrough: part.keysForgottenThrough)
+        index.insert(part.keys)
         keys = index
     }
 }

@@ -124,22 +124,9 @@ extension ShardMachine {
             try checkRetry(command, fingerprint, of: reply.fingerprint)
             return .answered(.done(reply))
         }
-        // A retry gets its answer also from a shard without room.
         if case .unknown = found { return .keyUnknown(key.key) }
-        if let first = command.firstSentAfter, first < keys.forgottenThrough { throw Self.forgotten }
-        if fingerprint.isLookup { return .none }
-        guard keys.count + proposals.keyCount < settings.keysMax else { throw tooManyKeys() }
+        if let first = command.firstSentAfter, first < keys.horizons[key.sort] { throw Self.forgotten }
         return .none
-    }
-
-    /// Reports when there will be room, as the request does not wait for it. An operator may make room long before.
-    private func tooManyKeys() -> Failure {
-        let wait = keys.timeUntilRoom(at: clock.reading)
-        return Failure(
-            .overloaded,
-            "the shard remembers \(keys.count) request ids, each for \(keys.window.milliseconds / 1_000) s at least, and has no room for more; "
-                + "nothing was done. Single commands without a request id of their own are accepted",
-            retryAfterMilliseconds: min(max(50, wait.milliseconds), 600_000))
     }
 
     private func matching<Found>(

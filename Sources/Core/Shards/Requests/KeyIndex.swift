@@ -1,3 +1,4 @@
+import DequeModule
 package import HoldfastPrimitives
 
 /// Maps the hashes of a shard's idempotency keys to the entries that recorded them, in 9 to 10 bytes a key.
@@ -14,7 +15,11 @@ package struct KeyIndex: Sendable {
     private var parts: [Part] = []
     private var remembered: Remembered
     private var nextToShrink = 0
+    /// The entry of every `keysPerMark`th remembered key, and the number of keys after the last of those.
+    private var marks: Deque<UInt64> = []
+    private var unmarked = 0
 
+    private static let keysPerMark = 64
     private static let partBits: UInt64 = 6
     private static let partCount = 1 << Int(partBits)
     /// A slot has the low bits of a log index, and above them bits of the hash. 0 is an empty slot.
@@ -28,12 +33,9 @@ package struct KeyIndex: Sendable {
 
     package init(forgottenThrough: LogIndex) { remembered = Remembered(first: forgottenThrough.rawValue &+ 1) }
 
-    /// The index of a whole checkpoint's keys.
-    package init(_ state: ShardCheckpoint) {
-        var builder = Builder(forgottenThrough: state.keysForgottenThrough, expected: state.keys.count)
-        for row in state.keys { builder.add(Self.hash(entity: row.entity, key: row.key), at: row.reply.index) }
-        self = builder.finish()
-    }
+    /// Includes fewer than `keysPerMark` forgotten keys.
+    @inline(__always)
+    var rememberedCount: Int { marks.count * Self.keysPerMark + unmarked }
 
     /// Takes many keys several times faster than `insert`, which misses the processor's cache for each. It only sorts them
     /// into the parts, and then rebuilds one part after the other.
@@ -66,6 +68,7 @@ package struct KeyIndex: Sendable {
 
     package var memoryBytes: Int { parts.reduce(0) { $0 + 8 * $1.slots } }
 
+    /// Call it in the order of the log.
     package mutating func insert(_ hash: UInt64, at index: LogIndex) {
         guard let (part, slot) = admit(hash, at: index) else { return }
         if parts.isEmpty { parts = Array(repeating: Part(slots: 0), count: Self.partCount) }
@@ -79,6 +82,11 @@ package struct KeyIndex: Sendable {
         guard index.rawValue >= remembered.first else { return nil }
         remembered.last = max(remembered.last, index.rawValue)
         count += 1
+        unmarked += 1
+        if unmarked == Self.keysPerMark {
+            marks.append(index.rawValue)
+            unmarked = 0
+        }
         let (part, tag) = Self.place(of: hash)
         return (part, tag | index.rawValue & Self.indexMask)
     }
@@ -96,11 +104,12 @@ package struct KeyIndex: Sendable {
     }
 
     /// Frees a little memory with each call if most keys are forgotten.
-    /// - Parameter remaining: at least the number of keys after `last`.
     @inline(__always)
-    mutating func forget(through last: LogIndex, remaining: Int) {
+    mutating func forget(through last: LogIndex) {
         remembered.first = last.rawValue &+ 1
-        guard count / 2 > remaining, remembered.last < remembered.first &+ Self.indexMask else { return }
+        while let mark = marks.first, mark < remembered.first { marks.removeFirst() }
+        if remembered.last < remembered.first { unmarked = 0 }
+        guard count / 2 > rememberedCount, remembered.last < remembered.first &+ Self.indexMask else { return }
         rebuild(nextToShrink)
         nextToShrink = (nextToShrink + 1) % Self.partCount
     }
@@ -205,20 +214,34 @@ package struct KeyIndex: Sendable {
     }
 }
 
-/// Hands a `KeyIndex` to the one machine that is restored with it. A second reference would double its memory at the
+/// Each sort of key has an index of its own, because they are forgotten at different times.
+package typealias KeyIndexes = BySort<KeyIndex>
+
+extension KeyIndexes {
+    package init(forgottenThrough: LogIndex) { self.init { _ in KeyIndex(forgottenThrough: forgottenThrough) } }
+
+    /// - Parameter rows: in the order of the log, and after all earlier ones.
+    package mutating func insert(_ rows: [KeyRow]) {
+        for row in rows {
+            self[KeySort(of: row.key)].insert(KeyIndex.hash(entity: row.entity, key: row.key), at: row.reply.index)
+        }
+    }
+}
+
+/// Hands `KeyIndexes` to the one machine that is restored with them. A second reference would double their memory at the
 /// machine's first changes.
 package struct RestoredKeyIndex: Sendable {
     /// Filled on one thread, and then emptied on the node's loop.
     private final class Box: @unchecked Sendable {
-        var index: KeyIndex?
+        var index: KeyIndexes?
 
-        init(_ index: KeyIndex) { self.index = index }
+        init(_ index: KeyIndexes) { self.index = index }
     }
 
     private let box: Box?
 
-    package init(_ index: KeyIndex? = nil) { box = index.map(Box.init) }
+    package init(_ index: KeyIndexes? = nil) { box = index.map(Box.init) }
 
     /// Nil if there is none, and after the first call.
-    package func take() -> KeyIndex? { box?.index.take() }
+    package func take() -> KeyIndexes? { box?.index.take() }
 }

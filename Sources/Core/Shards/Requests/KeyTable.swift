@@ -4,26 +4,13 @@ import HoldfastPrimitives
 /// The idempotency keys that a shard remembers.
 ///
 /// In memory are those that no written checkpoint has, a bounded cache of looked-up ones, and an index of all; the rest
-/// is in the journal. Keys are forgotten by the log alone: in buckets, oldest first, once there are at least `keysMin`
-/// newer ones and the shard has aged by `window` since the bucket's newest (hazard clocks). Entries of
-/// format 1 have no age, so their recorded times count until the first entry that has one.
+/// is in the journal. `KeyRetention` decides when they are forgotten.
 struct KeyTable: Sendable {
-    /// Keys recorded at or before this index are forgotten.
-    private(set) var forgottenThrough: LogIndex
-    /// Keys remembered.
-    private(set) var count = 0
-    private(set) var buckets: Deque<Bucket> = []
-    /// The shard's age as of the newest entry; before the first age, the newest recorded time of all keys. In
-    /// milliseconds; never goes back.
-    private(set) var newest: Int64
-    /// Whether `newest` is an age.
-    private(set) var hasAge: Bool
-
-    /// What an entry has set; nil for the default.
-    private(set) var chosenWindow: Span?
-
+    private(set) var retention: KeyRetention
     private let settings: ShardSettings
-    private var index: KeyIndex
+    /// A generated key that the journal stored before the upgrade was finalized is in the index of the chosen ones.
+    private var indexes: KeyIndexes
+    private var growths = BySort { _ in KeyGrowth() }
     /// False if the shard was restored without an index: then only the journal knows which keys are new.
     private let isIndexComplete: Bool
     /// Rows in the order of the log, so that the index finds them: those that no checkpoint has, those of the one under
@@ -42,6 +29,7 @@ struct KeyTable: Sendable {
         var entity: [UInt8]
         var key: [UInt8]
 
+        var sort: KeySort { KeySort(of: key) }
         fileprivate var indexHash: UInt64 { KeyIndex.hash(entity: entity, key: key) }
 
         func hash(into hasher: inout Hasher) {
@@ -50,18 +38,10 @@ struct KeyTable: Sendable {
         }
     }
 
-    /// Consecutively recorded keys. Checkpoints store it as JSON.
-    struct Bucket: Codable, Hashable, Sendable {
-        var through: LogIndex
-        var count: Int
-        /// The value of `KeyTable.newest` when the newest of them was recorded.
-        var newest: Int64
-    }
-
     /// Keys in memory, including those that the journal does not have.
     var residentCount: Int { unsaved.count + saving.count + saved.count + answers.count }
 
-    var indexBytes: Int { index.memoryBytes }
+    var indexBytes: Int { indexes.chosen.memoryBytes + indexes.generated.memoryBytes }
 
     enum Lookup {
         case recorded(StoredReply)
@@ -70,45 +50,58 @@ struct KeyTable: Sendable {
         case unknown
     }
 
-    init(settings: ShardSettings, forgottenThrough: LogIndex, _ meta: ShardMeta, index: KeyIndex?) {
+    init(settings: ShardSettings, forgottenThrough: LogIndex, _ meta: ShardMeta, indexes: KeyIndexes?) {
         self.settings = settings
-        self.forgottenThrough = forgottenThrough
-        buckets = Deque(meta.buckets)
-        newest = meta.newestKey
-        hasAge = meta.age != nil
-        chosenWindow = meta.keyWindow
-        count = meta.buckets.reduce(0) { $0 + $1.count }
-        isIndexComplete = count == 0 || index != nil
-        self.index = (count == 0 ? nil : index) ?? KeyIndex(forgottenThrough: forgottenThrough)
+        retention = KeyRetention(settings.memory, forgottenThrough: forgottenThrough, meta)
+        let isEmpty = retention.count(after: .chosen) == 0
+        isIndexComplete = isEmpty || indexes != nil
+        self.indexes = (isEmpty ? nil : indexes) ?? KeyIndexes(forgottenThrough: forgottenThrough)
+        follow { _ in }
     }
 
-    /// How long each key is remembered at least.
-    var window: Span { chosenWindow ?? settings.memory.keysFor }
+    var horizons: KeyHorizons { retention.horizons }
+    /// Keys of both sorts that were recorded at or before this index are forgotten.
+    var forgottenThrough: LogIndex { retention.horizons.chosen }
 
-    /// A longer window does not bring back what is forgotten.
-    mutating func choose(window: Span) {
-        chosenWindow = window
-        forget()
+    /// The remembered keys of a sort. It may include a few forgotten ones, and differs between replicas after an erasure.
+    @inline(__always)
+    func count(of sort: KeySort) -> Int { min(indexes[sort].rememberedCount, retention.count(after: sort)) }
+
+    /// In keys per second.
+    func growth(of sort: KeySort) -> Double { growths[sort].perSecond(to: count(of: sort), at: retention.newest) }
+
+    /// Passes an entry to `retention`, and forgets what is then due.
+    @inline(__always)
+    mutating func follow(_ change: (inout KeyRetention) -> Void) {
+        change(&retention)
+        indexes.chosen.forget(through: retention.horizons.chosen)
+        indexes.generated.forget(through: retention.horizons.generated)
     }
 
     /// The entries that may have recorded the key, beside those that the journal finds by itself; nil for any.
     @inline(__always)
-    func candidates(for key: Key) -> [LogIndex]? {
-        isIndexComplete ? index.candidates(for: key.indexHash) : nil
+    func candidates(for key: Key) -> [LogIndex]? { isIndexComplete ? listedEntries(for: key) : nil }
+
+    private func listedEntries(for key: Key) -> [LogIndex] {
+        let hash = key.indexHash
+        let entries = indexes.chosen.candidates(for: hash)
+        guard key.sort == .generated else { return entries }
+        return (entries.filter { $0 > horizons.generated } + indexes.generated.candidates(for: hash)).sorted()
     }
 
     /// `mutating`, so that the call does not copy the table.
     mutating func lookup(_ key: Key) -> Lookup {
-        let candidates = index.candidates(for: key.indexHash)
-        if candidates.isEmpty, isIndexComplete, index.unlistedThrough <= forgottenThrough { return .absent }
+        let candidates = listedEntries(for: key)
+        let horizon = retention.horizons[key.sort]
+        if candidates.isEmpty, isIndexComplete, indexes.chosen.unlistedThrough <= horizon { return .absent }
         if let reply = reply(to: key, among: candidates) { return .recorded(reply) }
         if let answer = answers[key] ?? pinned[key] {
-            guard case .recorded(let reply) = answer, reply.index > forgottenThrough else { return .absent }
+            guard case .recorded(let reply) = answer, reply.index > horizon else { return .absent }
             return answer
         }
         // The oldest keys are forgotten first, so unsaved ones are the last: if no others are remembered, the journal
         // has none.
-        return count <= unsaved.count + saving.count ? .absent : .unknown
+        return retention.count(after: key.sort) <= unsaved.count + saving.count ? .absent : .unknown
     }
 
     /// From the key's newest row in memory.
@@ -126,20 +119,13 @@ struct KeyTable: Sendable {
         if !answers.isEmpty { answers[key] = nil }
         if !pinned.isEmpty { pinned[key] = nil }
         unsaved.append(KeyRow(entity: key.entity, key: key.key, recordedAt: recordedAt, reply: reply))
-        index.insert(key.indexHash, at: reply.index)
+        indexes[key.sort].insert(key.indexHash, at: reply.index)
         countKey(at: reply.index, recordedAt: recordedAt)
     }
 
     /// Counts a key without storing it, which is all that is left to do if its entity is erased.
     mutating func countKey(at index: LogIndex, recordedAt: WallTime) {
-        if !hasAge { newest = max(newest, recordedAt.milliseconds) }
-        if let last = buckets.last, last.count < settings.memory.keysPerBucket {
-            buckets[buckets.count - 1] = Bucket(through: index, count: last.count + 1, newest: newest)
-        } else {
-            buckets.append(Bucket(through: index, count: 1, newest: newest))
-        }
-        count += 1
-        forget()
+        follow { $0.count(at: index, recordedAt: recordedAt) }
     }
 
     /// Forgets the keys of erased entities. They are still counted, as the count decides when keys are forgotten.
@@ -155,46 +141,16 @@ struct KeyTable: Sendable {
 
     /// The shard has reached `age`: forgets keys that are due.
     mutating func advance(to age: ShardAge) {
-        if !hasAge {
-            // Keys with a recorded time of some owner's clock count as recorded now, so they are kept longer, never
-            // shorter.
-            hasAge = true
-            newest = age.milliseconds
-            for position in buckets.indices { buckets[position].newest = newest }
-        }
-        newest = max(newest, age.milliseconds)
-        forget()
-    }
-
-    private mutating func forget() {
-        while let first = buckets.first, isForgettable(first, at: newest) {
-            buckets.removeFirst()
-            count -= first.count
-            forgottenThrough = first.through
-        }
-        index.forget(through: forgottenThrough, remaining: count)
-    }
-
-    private func isForgettable(_ bucket: Bucket, at time: Int64) -> Bool {
-        guard buckets.count > 1, count - bucket.count >= settings.memory.keysMin else { return false }
-        // Recorded times come from other nodes' clocks, so the subtraction may overflow.
-        let (age, isOverflow) = time.subtractingReportingOverflow(bucket.newest)
-        return isOverflow || age >= window.milliseconds
-    }
-
-    /// How long until the oldest keys are forgotten, if the shard reaches `age` now; zero if only an entry is missing.
-    func timeUntilRoom(at age: ShardAge) -> Span {
-        guard hasAge, let first = buckets.first, buckets.count > 1, count - first.count >= settings.memory.keysMin
-        else {
-            return window
-        }
-        return max(.zero, window + .milliseconds(-(age - ShardAge(milliseconds: first.newest)).milliseconds))
+        follow { $0.advance(to: age) }
+        let counts = BySort(count(of:))
+        growths.chosen.note(counts.chosen, at: retention.newest)
+        growths.generated.note(counts.generated, at: retention.newest)
     }
 
     /// The journal's answer: its row for `key`, or that it has none.
     mutating func loaded(_ key: Key, _ reply: StoredReply?) {
         // The key may have been recorded while the journal was read.
-        guard answers[key] == nil, self.reply(to: key, among: index.candidates(for: key.indexHash)) == nil else {
+        guard answers[key] == nil, self.reply(to: key, among: listedEntries(for: key)) == nil else {
             return
         }
         if saved.count + answered.count >= cacheMax, saved.popFirst() == nil { answers[answered.removeFirst()] = nil }

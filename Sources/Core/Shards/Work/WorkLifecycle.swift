@@ -361,7 +361,8 @@ extension ShardMachine {
             switch action {
             case .erase(let erasure): applyErasure(erasure, at: applied.next)
             case .erasedKeys(let keys): tombstones.add(keys)
-            case .rememberKeys(let milliseconds): applyKeyWindow(milliseconds: milliseconds)
+            case .rememberKeys(let milliseconds): keys.follow { $0.choose(window: .milliseconds(milliseconds)) }
+            case .separateKeys: keys.follow { $0.separate() }
             case .drop(let id): settling[id] = nil
             case .retry(let id):
                 settling[id] = nil

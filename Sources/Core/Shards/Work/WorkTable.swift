@@ -433,7 +433,7 @@ struct WorkTable: Sendable {
             case .restored(let hash):
                 clusterHash = hash
                 next &+= 1 << 32
-            case .erase, .erasedKeys, .quarantine, .release, .compareBytes, .rememberKeys: break
+            case .erase, .erasedKeys, .quarantine, .release, .compareBytes, .rememberKeys, .separateKeys: break
             }
         }
     }

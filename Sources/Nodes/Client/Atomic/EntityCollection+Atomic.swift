@@ -79,19 +79,16 @@ extension EntityCollection {
         } catch {
             throw .notCommitted(error)
         }
-        var command = request.command(key: key)
+        var command = request.command(key: key ?? .key(Array(GeneratedKey.next().utf8)))
         command.isCancellable = isCancellable
-        let response = await channel.perform(.command(command), timeout: timeout)
-        var outcome = AtomicResponse(key == nil ? response.replayed(false) : response, to: request)
-        if matchesKeyOnly, response.isKeyConflict {
-            outcome = await channel.storedResponse(to: request, underKeyOf: command, timeout: timeout) ?? outcome
-        }
+        let outcome = await channel.send(request, as: command, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
         switch outcome {
         case .succeeded(let responses):
             do throws(Failure) { try await waitForFlows(of: request, responses) } catch {
                 throw CommandError<AtomicRefusal>.outcomeUnknown(error).sent(under: requestID)
             }
-            return responses
+            // Only the caller's own key can have been used before this call.
+            return key == nil ? responses.map { $0.replayed(false) } : responses
         case .refused(let position, let refusal):
             let reason = commands[position].command.reason(in: refusal)
             throw .refused(AtomicRefusal(index: position, id: commands[position].id, reason: reason))

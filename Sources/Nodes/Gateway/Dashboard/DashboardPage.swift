@@ -1153,7 +1153,7 @@ $("command").onsubmit = event => {
   if (body === null || isSending) return;
   const name = $("name").value, isQuery = $("name").selectedOptions[0].parentElement.label === "Queries";
   // One press is one command: all its attempts have one key. (randomUUID is only there with TLS or on this machine.)
-  const key = isQuery ? null : Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16).padStart(2, "0")).join("");
+  const key = isQuery ? null : `auto~${Math.floor(Date.now() / 1000)}-` + Array.from(crypto.getRandomValues(new Uint8Array(10)), byte => byte.toString(16).padStart(2, "0")).join("");
   send({ title: `${$("h-entity").textContent}, ${name}`, path: `${path}/${name}`, body, key, mayHaveHappened: false });
 };
 

@@ -206,7 +206,7 @@ struct Batch {
             if !needsNumber(sent) {
                 followed.insert(sent.item.subject)
             } else if followed.contains(sent.item.subject), case .command(var command) = sent.request {
-                command.request = .key(Array(UniqueID.random().description.utf8))
+                command.request = .key(Array(GeneratedKey.make().utf8))
                 admitted[position].request = .command(command)
             }
         }

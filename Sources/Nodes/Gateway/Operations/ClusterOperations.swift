@@ -77,7 +77,8 @@ private let overviewSchema = JSONValue.record(
         "problems": .objects,
     ],
     optional: [
-        "unsettledReason": .text, "zoneWarning": .text, "heldTimers": .record(["count": .count, "since": .text]),
+        "unsettledReason": .text, "zoneWarning": .text, "untilFinalized": .text,
+        "heldTimers": .record(["count": .count, "since": .text]),
     ])
 
 /// Answers before the shard has moved.

@@ -89,8 +89,8 @@ package enum IgnoredFields {
     private static func advice(about field: String, in command: EntityCommand) -> String? {
         switch field.lowercased() {
         case "key":
-            // A proxy's key differs for each of the caller's attempts, so it does not protect their retries.
-            if case .key(let key)? = command.request, !key.starts(with: "holdfast-proxy-".utf8) { return nil }
+            // A generated key differs for each of the caller's attempts, so it does not protect their retries.
+            if case .key(let key)? = command.request, KeySort(of: key) == .chosen { return nil }
             return "Send a key in the header Idempotency-Key, or beside the payload in a batch"
         case "ifrevision" where command.expectedRevision == nil:
             return "Send a revision in the header If-Match, or beside the payload in a batch or an atomic request"

@@ -125,6 +125,7 @@ final class NodeLoop {
         engine.diskReported(isFull: health.isFull)
         engine.wipeReported(health.wipe)
         engine.slicesReported(through: health.slicedThrough)
+        journal.follow(formatFloor: engine.formatFloor)
         engine.tick()
         flush()
         logLeaderships()

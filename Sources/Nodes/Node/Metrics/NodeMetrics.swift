@@ -211,8 +211,8 @@ extension MetricDefinition<NodeMeasurements> {
         Self(
             "holdfast_keys_ratio", .gauge, ["kind"],
             """
-            The number of idempotency keys in this node's fullest replica, as a fraction of the limit \
-            `keys-max`.
+            The number of idempotency keys as a fraction of its limit: that of this node's memory, or `keys-max` \
+            for its fullest replica, whichever is nearer.
             """
         ) { node in
             node.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .fraction($0.value.ratio)) }

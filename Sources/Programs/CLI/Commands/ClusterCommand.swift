@@ -373,7 +373,7 @@ extension ClusterOverview {
             "coordinator  \(coordinator == 0 ? "none responds" : "node \(coordinator)")",
             "settled      \(unsettledReason.map { "no: \($0)" } ?? "yes")",
             "problems     \(problems.isEmpty ? noProblems : "\(problems.count), see below")",
-        ] + copyLines + zoneLines + (timers ?? [])
+        ] + copyLines + zoneLines + (timers ?? []) + (untilFinalized.map { ["upgrade      \($0)"] } ?? [])
     }
 
     /// A silent node becomes a problem only after some seconds, as it may be restarting.

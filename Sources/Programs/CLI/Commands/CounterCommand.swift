@@ -24,8 +24,7 @@ struct CounterIncrement: AsyncParsableCommand {
             example, to allow 100 calls a minute: counter increment alice --max 100 --expires-in 60
 
             An increment that is repeated with the same --key counts once, and prints its first result. \
-            This idempotency key is remembered for ten minutes, or for the period set with `kinds set`. Each shard \
-            also keeps its newest 100,000 keys, however old they are.
+            This idempotency key is remembered for 35 days, or for the period set with `kinds set`.
             """,
         aliases: ["add"])
 

@@ -33,7 +33,7 @@ struct EntityAtomic: AsyncParsableCommand {
 
     @Option(
         name: .idempotencyKey,
-        help: ArgumentHelp("An idempotency key for safe retries. By default, a random key is used.", valueName: "key"))
+        help: ArgumentHelp("An idempotency key for safe retries. By default, a key is generated.", valueName: "key"))
     var requestID: String?
 
     @Option(
@@ -74,12 +74,12 @@ struct EntityAtomic: AsyncParsableCommand {
     }
 
     private func send(_ request: AtomicRequest, _ connection: Cluster) async throws {
-        let key = requestID ?? UniqueID.random().description
+        let key = requestID ?? GeneratedKey.next()
         let command = request.command(key: try RequestID(key: key))
         let code = Program.current.kinds.first { $0.kind == request.kind }
         // This rejects a condition or a key inside the payload of `increment`, where it would have no effect.
         let ignored = try IgnoredFields.of(request, key: requestID == nil ? nil : command.request, code: code)
-        switch AtomicResponse(await connection.perform(.command(command), timeout: cluster.limit), to: request) {
+        switch await connection.send(request, as: command, timeout: cluster.limit) {
         case .succeeded(let responses):
             let receipts = try responses.map { response in
                 guard case .replied(let receipt) = CommandResponse(response, kind: request.kind) else {

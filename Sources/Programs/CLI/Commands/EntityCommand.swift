@@ -29,8 +29,7 @@ struct EntitySend: AsyncParsableCommand {
             For example: entity send counter alice increment '{"by": 10}'
 
             A command that is repeated with the same --key takes effect once, and prints its first reply. \
-            This idempotency key is remembered for ten minutes, or for the period set with `kinds set`. Each shard \
-            also keeps its newest 100,000 keys, however old they are.
+            This idempotency key is remembered for 35 days, or for the period set with `kinds set`.
             """)
 
     @OptionGroup var entity: EntityArguments
@@ -296,7 +295,7 @@ struct SendOptions: ParsableArguments {
         help: ArgumentHelp(
             """
             An idempotency key of 1 to 255 bytes. A retry with the same key takes effect only once. By default, a \
-            random key is used. --request-id is another name for this option.
+            key is generated, with which you can retry for ten minutes. --request-id is another name for this option.
             """, valueName: "key"))
     var requestID: String?
 
@@ -309,7 +308,7 @@ struct SendOptions: ParsableArguments {
     var revision: UInt64?
 
     /// Call it once, so that all retries have the same id.
-    func makeRequestID() -> String { requestID ?? UniqueID.random().description }
+    func makeRequestID() -> String { requestID ?? GeneratedKey.next() }
 }
 
 struct ReadOptions: ParsableArguments {
@@ -390,7 +389,7 @@ struct RawEntity {
         let command = EntityCommand(
             kind: kind, entity: id, name: name, payload: Array(payload.utf8), request: request,
             expectedRevision: revision)
-        let response = await cluster.perform(.command(command), timeout: timeout)
+        let response = await cluster.send(command, timeout: timeout)
         switch CommandResponse(response, kind: kind) {
         case .replied(let receipt): return receipt
         case .refused(_, let message): throw CommandFailure(.refused, "refused", message, requestID: requestID)

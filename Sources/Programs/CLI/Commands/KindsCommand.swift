@@ -108,8 +108,8 @@ struct KindsSet: AsyncParsableCommand {
         abstract: "Set how long a kind remembers idempotency keys.",
         discussion: """
             A command that is sent again under its key within this time gets the original response, and is not applied \
-            twice. The default is 10m; each shard also keeps its newest 100,000 keys. A longer time does not bring \
-            back forgotten keys, and a shorter one forgets older keys at once.
+            twice. The default is 35d. Generated keys last ten minutes, unless this time is shorter. A longer time does \
+            not bring back forgotten keys, and a shorter one forgets older keys at once.
             """)
 
     @Argument(help: "The kind, such as `counter`.")

@@ -56,8 +56,7 @@ struct ClusterChecks {
             .ok(.disks, "the nodes' disks have space and accept writes"),
             .ok(
                 .versions, "all nodes that can be reached run the same versions",
-                status.format < FormatVersion.newest
-                    ? "When you no longer need to downgrade, run `holdfast cluster finalize`." : nil),
+                status.untilFinalized),
             .ok(.kinds, "no leader reports unserved kinds or quarantines"),
         ]
         if let suspendedTimers {

@@ -245,9 +245,9 @@ extension Setting {
         Setting(
             "keys-max", \.keysMax, .number(1 << 18...1 << 32), "n", sets: \.node.engine.shard.keysMax,
             """
-            The maximum number of idempotency keys that a shard remembers. Once the limit is reached, commands \
-            with a new key get status 503. If nodes have different values, each shard uses the value of its \
-            leader.
+            The maximum number of chosen idempotency keys that a shard remembers, and likewise of generated ones. The \
+            node's memory may allow fewer. At the limit, commands with a new key get status 503. If nodes have \
+            different values, each shard uses the value of its leader.
             """),
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",

@@ -146,7 +146,7 @@ struct ShellInterpreter {
         case "send":
             try require(3...4, "send KIND ID COMMAND [JSON]")
             let receipt = try await entity(arguments).send(
-                arguments[2], payload, requestID: UniqueID.random().description)
+                arguments[2], payload, requestID: GeneratedKey.next())
             StandardOutput.line(String(decoding: receipt.reply, as: UTF8.self))
         case "events" where Self.hasCounters && arguments.count == 1:
             try await events(of: arguments[0], kind: Counter.kind)
@@ -178,7 +178,7 @@ struct ShellInterpreter {
             throw CommandFailure.usage("“\(text)” is not a whole number of 64 bits")
         }
         // The same id for all attempts, so that the command takes effect once.
-        let requestID = requestID ?? UniqueID.random().description
+        let requestID = requestID ?? GeneratedKey.next()
         do {
             let receipt = try await counter(id).send(Counter.Increment(by: amount), requestID: requestID)
             output.show(["balance": receipt.reply], text: "\(receipt.reply)")

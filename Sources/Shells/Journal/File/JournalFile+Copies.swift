@@ -48,7 +48,7 @@ extension JournalFile {
             guard try connection.integer(placeholder + " LIMIT 1") != nil else { continue }
             try transaction { () throws(JournalError) in
                 for table in ["entities", "sessions", "request_keys", "key_answers", "key_hashes", "work", "erasures"] {
-                    try connection.execute("DELETE FROM \(table) WHERE replica = \(replica)")
+                    try connection.execute("DELETE FROM \(table) WHERE \(KeyList.rows(of: replica))")
                 }
                 try CheckpointRow(initial: group.descriptor.configuration).write(
                     replica, with: statements.replaceCheckpoint)

@@ -95,6 +95,7 @@ extension JournalFile {
         let start = nextPosition
         var last = group.last
         hashes.removeAll(keepingCapacity: true)
+        try raiseVersionIfFinalized()
         for entry in entries {
             guard entry.index == last.index.next, entry.term >= last.term, entry.follows(last.checksum) else {
                 throw .failed(
@@ -314,5 +315,12 @@ extension JournalFile {
         for row in state.tombstones { try TombstoneRows.write(row, replica, with: statements.replaceErasure) }
         for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
+    }
+
+    /// Keeps the previous release out of the file, before it gets rows or entries that release would misread.
+    func raiseVersionIfFinalized() throws(JournalError) {
+        guard isFinalized, version < Self.newestSchema else { return }
+        try connection.execute("PRAGMA user_version = \(Self.newestSchema)")
+        version = Self.newestSchema
     }
 }

@@ -7,33 +7,46 @@ import HoldfastShards
 /// `request_keys` until they are forgotten.
 extension JournalFile {
     func writeKeys(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
-        let forgotten = state.keysForgottenThrough
-        try list(try insert(state.keys[...], after: forgotten, replica), replica)
-        try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
+        let horizons = state.keyHorizons
+        let written = try insert(state.keys[...], after: horizons, replica)
+        try statements.deleteKeys.run([.integer(replica), .unsigned(horizons.chosen.rawValue)])
         // After a change of the window there may be millions; `deleteForgottenKeys` deletes the rest.
         let limit = state.keys.count + options.keysPerBlock
-        let isDone = try deleteKeys(of: replica, through: forgotten, about: limit) < limit
-        forgottenKeys[replica] = isDone ? nil : forgotten
+        for list in KeyList.all(of: replica) {
+            try add(written[list.sort], to: list)
+            let isDone = try deleteKeys(of: list, through: horizons[list.sort], about: limit) < limit
+            forgottenKeys[list] = isDone ? nil : horizons[list.sort]
+        }
+    }
+
+    /// Leaves the keys up to the horizons to `deleteForgottenKeys`.
+    func forgetKeys(through horizons: KeyHorizons, of replica: Int64) {
+        for list in KeyList.all(of: replica) where horizons[list.sort] > .zero {
+            forgottenKeys[list] = horizons[list.sort]
+        }
     }
 
     /// Writes the rows of `key_answers` that are not forgotten already.
-    /// - Returns: what to `list`.
-    func insert(_ rows: ArraySlice<KeyRow>, after forgotten: LogIndex, _ replica: Int64) throws(JournalError)
-        -> [KeyBlock.Key]
+    /// - Returns: what to `add` to each of the replica's lists.
+    func insert(_ rows: ArraySlice<KeyRow>, after horizons: KeyHorizons, _ replica: Int64) throws(JournalError)
+        -> BySort<[KeyBlock.Key]>
     {
-        guard !rows.isEmpty else { return [] }
+        var keys = BySort<[KeyBlock.Key]> { _ in [] }
+        guard !rows.isEmpty else { return keys }
+        try raiseVersionIfFinalized()
         let insert = try connection.prepare(StateRows.insertKeyAnswer)
-        var keys: [KeyBlock.Key] = []
-        for row in rows where row.reply.index > forgotten {
-            try StateRows.write(row, replica, with: insert)
-            keys.append(KeyBlock.Key(row))
+        for row in rows where horizons.remember(row.key, recordedAt: row.reply.index) {
+            let list = KeyList(isFinalized ? KeySort(of: row.key) : .chosen, of: replica)
+            try StateRows.write(row, list.number, with: insert)
+            keys[list.sort].append(KeyBlock.Key(row))
         }
         return keys
     }
 
     /// Adds keys to `key_hashes`.
-    func list(_ keys: [KeyBlock.Key], _ replica: Int64) throws(JournalError) {
+    func add(_ keys: [KeyBlock.Key], to list: KeyList) throws(JournalError) {
         guard !keys.isEmpty else { return }
+        let replica = list.number
         var block = KeyBlock(last: .zero, keys: [])
         let newest = try connection.prepare(
             KeyBlock.select + " WHERE replica = \(replica) ORDER BY last_index DESC LIMIT 1")
@@ -60,10 +73,10 @@ extension JournalFile {
 
     /// Deletes the oldest blocks that have only forgotten keys, and their rows.
     /// - Returns: the number of keys. None is left if that is below the limit.
-    func deleteKeys(of replica: Int64, through forgotten: LogIndex, about limit: Int) throws(JournalError) -> Int {
+    func deleteKeys(of list: KeyList, through forgotten: LogIndex, about limit: Int) throws(JournalError) -> Int {
         let block = try connection.prepare(
             """
-            SELECT last_index, length(entities) / 4 FROM key_hashes WHERE replica = \(replica) AND last_index <= ?1
+            SELECT last_index, length(entities) / 4 FROM key_hashes WHERE \(list.rows) AND last_index <= ?1
             ORDER BY last_index
             """, [.unsigned(forgotten.rawValue)])
         var (last, count) = (Int64(0), 0)
@@ -73,23 +86,23 @@ extension JournalFile {
         }
         block.reset()
         guard last > 0 else { return 0 }
-        try connection.execute("DELETE FROM key_answers WHERE replica = \(replica) AND log_index <= \(last)")
-        try connection.execute("DELETE FROM key_hashes WHERE replica = \(replica) AND last_index <= \(last)")
+        try connection.execute("DELETE FROM key_answers WHERE \(list.rows) AND log_index <= \(last)")
+        try connection.execute("DELETE FROM key_hashes WHERE \(list.rows) AND last_index <= \(last)")
         return count
     }
 
-    /// Deletes forgotten keys that checkpoints have left, in the open transaction. The replicas take turns.
+    /// Deletes forgotten keys that checkpoints have left, in the open transaction. The lists take turns.
     /// - Returns: the number of keys.
     func deleteForgottenKeys(rows: Int) throws(JournalError) -> Int {
         let all = forgottenKeys.sorted { $0.key < $1.key }
-        let turns = all.filter { $0.key > keysReplica } + all.filter { $0.key <= keysReplica }
+        let turns = all.filter { $0.key.number > keysList } + all.filter { $0.key.number <= keysList }
         var spent = 0
-        for (replica, forgotten) in turns where spent < rows {
+        for (list, forgotten) in turns where spent < rows {
             let limit = rows - spent
-            let count = try deleteKeys(of: replica, through: forgotten, about: limit)
-            if count < limit { forgottenKeys[replica] = nil }
+            let count = try deleteKeys(of: list, through: forgotten, about: limit)
+            if count < limit { forgottenKeys[list] = nil }
             spent += count
-            keysReplica = replica
+            keysList = list.number
         }
         return spent
     }
@@ -99,8 +112,8 @@ extension JournalFile {
         let sum = try connection.prepare(
             "SELECT sum(length(entities)) / 4 FROM key_hashes WHERE replica = ?1 AND last_index <= ?2")
         var count = 0
-        for (replica, forgotten) in forgottenKeys {
-            sum.bind([.integer(replica), .unsigned(forgotten.rawValue)])
+        for (list, forgotten) in forgottenKeys {
+            sum.bind([.integer(list.number), .unsigned(forgotten.rawValue)])
             if try sum.step() { count += Int(sum.integer(0)) }
             sum.reset()
         }
@@ -111,7 +124,21 @@ extension JournalFile {
     /// - Parameter budget: as in `ScrubCost`.
     func eraseKeys(of pass: inout ScrubPass, _ budget: inout Int) throws(JournalError) {
         guard pass.keysBefore > .zero else { return }
-        let replica = pass.replica
+        // The pass has one position, so the list that is ahead reads a few of its blocks again with the next slice.
+        var rest = LogIndex.zero
+        var spent = 0
+        for list in KeyList.all(of: pass.replica) {
+            var left = budget
+            rest = max(rest, try eraseKeys(of: pass, in: list, &left))
+            spent += budget - left
+        }
+        pass.keysBefore = rest
+        budget -= spent
+    }
+
+    /// - Returns: the entry before which the list is still to be searched.
+    private func eraseKeys(of pass: ScrubPass, in list: KeyList, _ budget: inout Int) throws(JournalError) -> LogIndex {
+        let replica = list.number
         let row = try connection.prepare(
             KeyBlock.selectEntities + " WHERE replica = \(replica) AND last_index < ?1 ORDER BY last_index DESC LIMIT 1"
         )
@@ -123,20 +150,22 @@ extension JournalFile {
             ).map { LogIndex(UInt64($0)) } ?? pass.keysBefore
         while true {
             row.bind(1, end.rawValue)
-            guard try row.step() else { return pass.keysBefore = .zero }
+            guard try row.step() else { return .zero }
             end = LogIndex(row.unsigned(0))
             // Each slice gets further than the one before.
-            guard budget > 0 || end.next >= pass.keysBefore else { return pass.keysBefore = end.next }
+            guard budget > 0 || end.next >= pass.keysBefore else { return end.next }
             let isMentioned = pass.hashes.occur(in: row.borrowed(1))
             row.reset()
             budget -= ScrubCost.block
-            if isMentioned { budget -= try eraseKeys(of: pass, in: KeyBlock(endingAt: end, replica, connection)) }
+            if isMentioned {
+                budget -= try eraseKeys(of: pass, in: KeyBlock(endingAt: end, replica, connection), of: list)
+            }
         }
     }
 
     /// - Returns: the cost.
-    private func eraseKeys(of pass: ScrubPass, in block: KeyBlock) throws(JournalError) -> Int {
-        let place = "FROM key_answers WHERE replica = \(pass.replica) AND log_index = ?1"
+    private func eraseKeys(of pass: ScrubPass, in block: KeyBlock, of list: KeyList) throws(JournalError) -> Int {
+        let place = "FROM key_answers WHERE \(list.rows) AND log_index = ?1"
         let find = try connection.prepare("SELECT entity " + place)
         let delete = try connection.prepare("DELETE " + place)
         var rest = KeyBlock(last: block.last, keys: [])
@@ -152,13 +181,20 @@ extension JournalFile {
             if isErased { try delete.run([.unsigned(key.index.rawValue)]) } else { rest.keys.append(key) }
         }
         guard rest.keys.count < block.keys.count else { return cost }
-        try rest.write(pass.replica, connection)
+        try rest.write(list.number, connection)
         return cost + ScrubCost.changedBlock
     }
 
     /// What a start needs to know of a replica's keys.
     /// - Complexity: reads 16 bytes for each.
-    func keyIndex(of replica: Int64, forgottenThrough forgotten: LogIndex) throws(JournalError) -> KeyIndex {
+    func keyIndexes(of replica: Int64, after horizons: KeyHorizons) throws(JournalError) -> KeyIndexes {
+        var indexes = KeyIndexes(forgottenThrough: .zero)
+        for list in KeyList.all(of: replica) { indexes[list.sort] = try keyIndex(of: list, after: horizons[list.sort]) }
+        return indexes
+    }
+
+    private func keyIndex(of list: KeyList, after forgotten: LogIndex) throws(JournalError) -> KeyIndex {
+        let replica = list.number
         let blocks = " WHERE replica = \(replica) AND last_index > \(forgotten)"
         let count = try connection.integer("SELECT sum(length(entities)) / 4 FROM key_hashes" + blocks) ?? 0
         var builder = KeyIndex.Builder(forgottenThrough: forgotten, expected: Int(count))

@@ -136,6 +136,11 @@ extension JournalFile {
     /// The newest schema version that this program knows.
     public static var newestSchema: Int { Migrations.newest }
 
+    /// The schema version that a program must know to use the data of a cluster with this format.
+    package static func schemaNeeded(atFormat floor: UInt32) -> Int {
+        floor > FormatVersion.oldest ? newestSchema : Migrations.previous
+    }
+
     /// The file's schema version. Refuses files that this program must not open, without changing them.
     static func checkedVersion(_ path: String, _ options: JournalOptions, _ access: Connection.Access)
         throws(JournalError) -> Int

@@ -141,11 +141,11 @@ extension JournalFile {
             let counts = ShardCheckpoint.rowCounts(in: checkpoint.meta)
             group.shard.work = try StateRows.work(of: number, count: counts.work ?? 0, connection)
             try TombstoneRows.scan(number, count: counts.tombstones ?? 0, connection)
+            let horizons = checkpoint.keyHorizons
             if checkpoint.point.index > .zero {
-                group.shard.keyIndex = RestoredKeyIndex(
-                    try keyIndex(of: number, forgottenThrough: checkpoint.keysForgottenThrough))
+                group.shard.keyIndex = RestoredKeyIndex(try keyIndexes(of: number, after: horizons))
             }
-            if checkpoint.keysForgottenThrough > .zero { forgottenKeys[number] = checkpoint.keysForgottenThrough }
+            forgetKeys(through: horizons, of: number)
             group.replica.base = LogPoint(checkpoint.point)
             group.replica.descriptor.configuration = checkpoint.point.configuration
             found += 1

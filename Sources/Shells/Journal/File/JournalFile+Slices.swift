@@ -79,7 +79,8 @@ extension JournalFile {
                 checkpoint.keysWritten += 1
             }
             let slice = keys[start..<checkpoint.keysWritten]
-            checkpoint.unlisted += try insert(slice, after: checkpoint.state.keysForgottenThrough, replica)
+            let written = try insert(slice, after: checkpoint.keyHorizons, replica)
+            for sort in KeySort.allCases { checkpoint.unlisted[sort] += written[sort] }
         } else if !checkpoint.isComplete {
             try complete(checkpoint)
         } else {
@@ -100,9 +101,9 @@ extension JournalFile {
 
     private func complete(_ checkpoint: SlicedCheckpoint) throws(JournalError) {
         let (replica, forgotten) = (checkpoint.replica, checkpoint.state.keysForgottenThrough)
-        try list(checkpoint.unlisted, replica)
+        for list in KeyList.all(of: replica) { try add(checkpoint.unlisted[list.sort], to: list) }
         try statements.deleteKeys.run([.integer(replica), .unsigned(forgotten.rawValue)])
-        if forgotten > .zero { forgottenKeys[replica] = forgotten }
+        forgetKeys(through: checkpoint.keyHorizons, of: replica)
         try writeResidentRows(of: checkpoint.state, replica)
         try complete(checkpoint.point, checkpoint.state, of: checkpoint.group, replica, names: checkpoint.names)
         try StagedCheckpointRow(replica: replica, isComplete: true).write(connection)
@@ -121,7 +122,7 @@ extension JournalFile {
         try connection.execute(
             """
             DELETE FROM staged_states WHERE replica = \(replica);
-            DELETE FROM key_answers WHERE replica = \(replica)
+            DELETE FROM key_answers WHERE \(KeyList.rows(of: replica))
               AND log_index > (SELECT log_index FROM checkpoints WHERE replica = \(replica));
             DELETE FROM staged_checkpoints WHERE replica = \(replica)
             """)
@@ -136,13 +137,14 @@ final class SlicedCheckpoint {
     let replica: Int64
     let point: SnapshotPoint
     let state: ShardCheckpoint
+    let keyHorizons: KeyHorizons
     /// Indexes of `state.entities`, in the order of their ids.
     var unstaged: ArraySlice<Int>
     /// The staged ones, each with the rows and pages that it counts for.
     var unmoved: ArraySlice<(index: Int, cost: Int)> = []
     var keysWritten = 0
     /// The written keys, which `key_hashes` lists once the checkpoint is complete.
-    var unlisted: [KeyBlock.Key] = []
+    var unlisted = BySort<[KeyBlock.Key]> { _ in [] }
     var isComplete = false
     var names: NameSearch
 
@@ -152,6 +154,7 @@ final class SlicedCheckpoint {
         self.replica = replica
         self.point = point
         self.state = state
+        keyHorizons = state.keyHorizons
         unstaged = StateRows.order(of: state.entities)[...]
         names = NameSearch(state.scrubs)
     }

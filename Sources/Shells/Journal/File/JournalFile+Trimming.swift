@@ -117,7 +117,9 @@ extension JournalFile {
     }
 
     private func deleteState(of replica: Int64, _ meter: DeletionMeter) throws(JournalError) -> Outcome {
-        try meter.add(rows: try deleteKeys(of: replica, through: Self.wholeReplica, about: meter.left))
+        for list in KeyList.all(of: replica) where !meter.isUsedUp {
+            try meter.add(rows: try deleteKeys(of: list, through: Self.wholeReplica, about: meter.left))
+        }
         for (table, key) in [
             ("entities", "entity"), ("sessions", "client"), ("request_keys", "log_index"), ("work", "id"),
             ("erasures", "entity"),

@@ -104,7 +104,7 @@ extension JournalFile {
             _ = try connection.text("PRAGMA journal_size_limit = 0")
             defer { _ = try? connection.text("PRAGMA journal_size_limit = \(options.walBytesMax)") }
             // Writes the same value, which is still a commit.
-            try connection.execute("PRAGMA user_version = \(Self.newestSchema)")
+            try connection.execute("PRAGMA user_version = \(version)")
         } catch {
             guard error.code == .blocked else { throw fail(error) }
             return false

@@ -80,10 +80,10 @@ public final class JournalFile {
     var scrubPass: ScrubPass?
     var lastScrubbedReplica: Int64 = 0
     /// Replicas whose forgotten keys, through this entry, are not all deleted yet.
-    var forgottenKeys: [Int64: LogIndex] = [:]
+    var forgottenKeys: [KeyList: LogIndex] = [:]
     /// The replicas that last had their turn to delete dropped rows, and forgotten keys.
     var trimmedReplica: Int64 = 0
-    var keysReplica: Int64 = 0
+    var keysList: Int64 = 0
     /// As in `WipeState`.
     var isWipeBlocked = false
     var wipeCount = UInt64(0)
@@ -94,6 +94,10 @@ public final class JournalFile {
     var unlisted: Set<Int64> = []
     /// Whether it builds the index by entity. A running node does; a backup or restore leaves that to the first start.
     package var buildsIndex = false
+    /// Whether the cluster's format rules out that the previous release opens the file again.
+    package var isFinalized = false
+    /// The file's `user_version`.
+    var version: Int
 
     var failure: JournalError?
     private var watch: FolderWatch
@@ -107,6 +111,7 @@ public final class JournalFile {
         path = connection.path
         self.options = options
         self.connection = connection
+        version = try connection.userVersion()
         self.lock = lock
         scheduler = Scheduler(options)
         statements = try WriterStatements(connection)

@@ -11,17 +11,19 @@ enum JournalSchema {
             try connection.execute(step.sql)
             try connection.execute(
                 "INSERT INTO migrations VALUES (\(step.version), '\(step.name)', \(wallMilliseconds()))")
-            try connection.execute("PRAGMA user_version = \(step.version)")
+            if !step.isAddition { try connection.execute("PRAGMA user_version = \(step.version)") }
             KillPoint.pass(.migration)
             try connection.execute("COMMIT")
         }
-        if try connection.userVersion() < version { try connection.execute("PRAGMA user_version = \(version)") }
+        if try connection.userVersion() < Migrations.previous {
+            try connection.execute("PRAGMA user_version = \(Migrations.previous)")
+        }
     }
 
     /// The file's schema version; 0 for an empty file.
     static func appliedVersion(_ connection: Connection) throws(JournalError) -> Int {
         let version = try connection.userVersion()
-        // Up to schema 10, a migration could leave `user_version` alone until its tables were first used.
+        // A migration that the release before it can ignore does not raise `user_version`.
         return version > 0 ? max(version, Int(try connection.integer("SELECT max(version) FROM migrations") ?? 0)) : 0
     }
 

@@ -28,6 +28,8 @@ struct NameSearch {
         var key = "entity"
         var after = SQLValue.text([])
         var through: SQLValue?
+        /// Only `key_answers` has rows of another sort.
+        var sort = KeySort.chosen
     }
 
     init(_ scrubs: [Scrub]) {
@@ -77,7 +79,9 @@ struct NameSearch {
         var ranges = [RowRange(table: "entities", after: .text(start))]
         if !start.isEmpty { ranges.append(RowRange(table: "entities", through: .text(start))) }
         ranges.append(RowRange(table: "request_keys"))
-        ranges.append(RowRange(table: "key_answers", key: "log_index", after: .integer(0)))
+        ranges += KeySort.allCases.map {
+            RowRange(table: "key_answers", key: "log_index", after: .integer(0), sort: $0)
+        }
         return ranges[...]
     }
 
@@ -89,7 +93,7 @@ struct NameSearch {
         let end = range.through.map { [$0] } ?? []
         let row = try connection.prepare(
             """
-            SELECT entity, \(range.key) FROM \(range.table) WHERE replica = \(replica) AND \(range.key) > ?1
+            SELECT entity, \(range.key) FROM \(range.table) WHERE \(KeyList(range.sort, of: replica).rows) AND \(range.key) > ?1
             \(end.isEmpty ? "" : "AND \(range.key) <= ?2") ORDER BY \(range.key)
             """, [range.after] + end)
         defer { row.reset() }

@@ -138,7 +138,7 @@ extension JournalReader {
         var found: [Sighting] = []
         for table in ["request_keys"] + (statements.keyAnswer == nil ? [] : ["key_answers"]) {
             let row = try connection.prepare(
-                "SELECT log_index, entity, revision FROM \(table) WHERE replica = \(replica) "
+                "SELECT log_index, entity, revision FROM \(table) WHERE \(KeyList.rows(of: replica)) "
                     + "AND log_index >= \(start) AND log_index < \(end)")
             while try row.step() { found.append((LogIndex(row.unsigned(0)), row.bytes(1), row.unsigned(2))) }
         }

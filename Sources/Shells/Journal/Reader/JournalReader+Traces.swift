@@ -23,17 +23,18 @@ extension JournalReader {
                 return wanted.map { .init(through: $0.through.rawValue, entries: [], keys: [], first: .zero) }
             }
             let checkpoint = try checkpointRow(replica)
+            let horizons = checkpoint.keyHorizons
             var searches: [TraceSearch] = []
             for (entity, through) in wanted {
                 // Reading what an earlier erasure is still overwriting would hold the WAL until that has ended.
                 let start = max(group.first, try log.erased?.entriesEnd(of: entity, in: replica) ?? .zero)
-                searches.append(TraceSearch(entity, from: start, through: through, checkpoint, options))
+                searches.append(TraceSearch(entity, from: start, through: through, checkpoint, horizons, options))
             }
             try findEntries(&searches, in: group, replica)
             // Keys outlive their entries, whether those are trimmed or not listed.
             let isTrimmed = group.first > LogIndex(1)
             let partial = Set(searches.lazy.filter { isTrimmed || $0.isCutShort }.map(\.entity))
-            let stored = try keys(of: partial, after: checkpoint.keysForgottenThrough, replica)
+            let stored = try keys(of: partial, after: horizons, replica)
             var found: [ShardMachine.Traces] = []
             for search in searches {
                 let first = search.isCutShort ? search.entries.last ?? group.first : group.first
@@ -101,7 +102,7 @@ private struct TraceSearch {
     let through: LogIndex
     let range: Range<LogIndex>
     private let checkpoint: LogIndex
-    private let keysForgottenThrough: LogIndex
+    private let horizons: KeyHorizons
     private let entriesMax: Int
 
     /// Newest first.
@@ -114,20 +115,20 @@ private struct TraceSearch {
 
     init(
         _ entity: [UInt8], from start: LogIndex, through: LogIndex, _ checkpoint: CheckpointRow,
-        _ options: JournalOptions
+        _ horizons: KeyHorizons, _ options: JournalOptions
     ) {
         self.entity = entity
         self.through = through
         range = start..<max(start, through.next)
         self.checkpoint = checkpoint.point.index
-        keysForgottenThrough = checkpoint.keysForgottenThrough
+        self.horizons = horizons
         entriesMax = options.listedEntriesMax
     }
 
     /// - Returns: whether it takes older entries.
     mutating func add(_ record: EntryRecord, at index: LogIndex) -> Bool {
         entries.append(index)
-        if case .key(let key)? = record.request, index > keysForgottenThrough {
+        if case .key(let key)? = record.request, horizons.remember(key, recordedAt: index) {
             if index > checkpoint { newKeys.append(key) } else { storedKeys.append(key) }
         }
         isCutShort = index <= checkpoint && entries.count >= entriesMax

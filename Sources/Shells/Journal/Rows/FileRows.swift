@@ -130,6 +130,7 @@ struct CheckpointRow {
     var point: SnapshotPoint
     var forgottenOpened: Int64 = .min
     var keysForgottenThrough = LogIndex.zero
+    var keyHorizons: KeyHorizons { ShardCheckpoint.keyHorizons(forgottenThrough: keysForgottenThrough, meta: meta) }
     var meta: [UInt8] = []
 
     static let replace = """

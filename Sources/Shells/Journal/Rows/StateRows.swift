@@ -287,7 +287,8 @@ enum StateRows {
 
     private static func checksum(_ replica: Int64, _ row: KeyRow) -> UInt64 {
         var sum = RowChecksum("request_keys")
-        sum.mix(replica)
+        // The same in both of its `KeyList`s.
+        sum.mix(abs(replica))
         sum.mix(row.entity)
         sum.mix(row.key)
         sum.mix(row.recordedAt.milliseconds)

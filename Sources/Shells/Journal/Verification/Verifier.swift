@@ -468,8 +468,10 @@ final class Verifier {
             found.keys += try count(StateRows.keyColumns, "request_keys", replica) { row throws(JournalError) in
                 _ = try StateRows.key(row, replica)
             }
-            do throws(JournalError) { found.keys += try reader.verifyKeyAnswers(of: replica) } catch {
-                found.note(error)
+            for list in KeyList.all(of: replica) {
+                do throws(JournalError) { found.keys += try reader.verifyKeyAnswers(in: list) } catch {
+                    found.note(error)
+                }
             }
         }
     }

@@ -154,7 +154,8 @@ extension Simulation {
         load?.draw(&operation, using: &generator)
         if case .increment = action, !callers[number].usesSession {
             callers[number].keys += 1
-            operation.request = .key(Array("caller-\(number)-\(callers[number].keys)".utf8))
+            let mark = callers[number].keys.isMultiple(of: 2) ? GeneratedKey.mark : ""
+            operation.request = .key(Array("\(mark)caller-\(number)-\(callers[number].keys)".utf8))
             if !scenario.keyWindows.isEmpty { operation.firstSentAfter = group(of: operation).map(watch.end) ?? .zero }
         } else if case .increment = action, isChaos, chance(1, of: 30) {
             operation.hasForgedEpoch = true

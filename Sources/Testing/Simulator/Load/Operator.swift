@@ -25,6 +25,8 @@ struct OperatorTasks {
         case activate(shard: UInt32)
         /// Sets a shard's key window, in seconds.
         case rememberKeys(shard: UInt32, Int64)
+        /// Ends the upgrade from the previous release's format.
+        case finalize
         /// Rebuilds an entity on one node, while it gets commands, messages and timers.
         case rebuild([UInt8], GroupID, NodeID)
     }
@@ -155,6 +157,7 @@ extension Simulation {
             var change = DirectoryChange(command, request: .zero)
             change.isTagged = isAtomic
             return DirectoryRequest.change(change).request
+        case .finalize: command = .finalizeFormat(floor: FormatVersion.newest)
         case .remove(let node): command = .remove(node: node)
         case .move(let group, let node): command = .move(group: group, node: node)
         case .join(let number):
@@ -182,7 +185,7 @@ extension Simulation {
             switch goal {
             case .join(let number): joined(hosts[number], body)
             case .status: settled(body)
-            case .register, .remove, .move, .erase, .activate, .rememberKeys, .rebuild: break
+            case .register, .remove, .move, .erase, .activate, .rememberKeys, .finalize, .rebuild: break
             }
         case .failed(let failure) where failure.outcome == .invalid:
             // The directory refused the task, which may be obsolete.

@@ -156,9 +156,7 @@ extension Simulation {
 
     private func meet(_ host: SimulatedHost, _ other: SimulatedHost) {
         let start = other.disk.identity.starts.count
-        let isOlder = hosts.prefix(scenario.olderHosts).contains { $0 === other }
-        let version = UInt16(isOlder ? FormatVersion.oldest : FormatVersion.newest)
-        turn(host) { $0.peerConnected(other.node!, startCounter: start, version: version) }
+        turn(host) { $0.peerConnected(other.node!, startCounter: start, version: UInt16(FormatVersion.newest)) }
     }
 
     /// Whether both sides accept each other. A process ends if it learns that its file is an old copy.

@@ -236,9 +236,10 @@ struct SimulatedDisk {
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
             shard.work = WorkList(tables.work.values)
-            var keys = KeyIndex(tables.checkpoint(at: group.base.index))
+            var keys = KeyIndexes(forgottenThrough: tables.keysForgottenThrough)
+            keys.insert(tables.checkpoint(at: group.base.index).keys)
             // As after an upgrade, so that new keys wait for the disk, too.
-            if group.base.index.rawValue % 2 == 1 { keys.unlistedThrough = group.base.index }
+            if group.base.index.rawValue % 2 == 1 { keys.chosen.unlistedThrough = group.base.index }
             shard.keyIndex = RestoredKeyIndex(keys)
             recovered.append(
                 RecoveredGroup(
@@ -403,8 +404,11 @@ extension SimulatedDisk.Tables {
         for session in checkpoint.sessions { sessions[session.client] = session }
         for client in checkpoint.sessionsRemoved { sessions[client] = nil }
         for key in checkpoint.keys { keys[SimulatedDisk.KeyName(entity: key.entity, key: key.key)] = key }
+        let horizons = checkpoint.keyHorizons
+        if horizons.generated > .zero {
+            keys = keys.filter { horizons.remember($0.value.key, recordedAt: $0.value.reply.index) }
+        }
         if checkpoint.keysForgottenThrough > keysForgottenThrough {
-            keys = keys.filter { $0.value.reply.index > checkpoint.keysForgottenThrough }
             tombstones = tombstones.mapValues { $0.forgettingKeys(through: checkpoint.keysForgottenThrough) }
         }
         forgottenOpened = checkpoint.forgottenOpened
