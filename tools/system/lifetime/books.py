@@ -5,6 +5,7 @@ Each function returns the first problem that it finds. No customer is sending me
 
 import itertools
 import json
+import re
 import sqlite3
 import time
 import urllib.parse
@@ -146,7 +147,7 @@ def _unwanted(model: Model, events: Iterable[Any]) -> tuple[str, str] | None:
     for event in events:
         # The commands of an atomic request share their key.
         key = (event.get("requestID", ""), event["id"])
-        if not key[0].startswith("k"):
+        if not re.match(r"(auto~\d+-)?k", key[0]):
             continue
         command, text = by_key.get(key), str(event)[:200]
         if command is None or model.is_erased(command):

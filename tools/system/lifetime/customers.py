@@ -40,7 +40,10 @@ class Customers:
         return next(self._numbers)
 
     def new_key(self) -> str:
-        return f"k{self.number()}-".ljust(self.cluster.settings.key_bytes, "k")
+        """Every third one has the mark of a generated key, which shards store apart from the others."""
+        number = self.number()
+        mark = "" if number % 3 else f"auto~{int(time.time())}-"
+        return f"{mark}k{number}-".ljust(self.cluster.settings.key_bytes, "k")
 
     def begin(self, entity: Entity, name: str, body: dict[str, Any], key: str | None) -> Command:
         command = Command(entity, name, body, key, time.monotonic())

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 # This account is closed at the beginning, so transfers to it come back.
 CLOSED = "closed"
-DEFAULT_KEY_WINDOW_SECONDS = 600
+DEFAULT_KEY_WINDOW_SECONDS = 35 * 86_400
 # An order with this time to pay outlives the test.
 MORE_THAN_ANYBODY_HAS = 10**15
 NEVER_MILLISECONDS = 86_400_000
@@ -84,7 +84,7 @@ class Command:
 
     def __str__(self) -> str:
         place = f" at entry {self.receipt.entry} of {self.receipt.shard}" if self.receipt else ""
-        return f"{self.name} of {self.entity} (key {(self.key or 'none')[:12]}, {self.outcome.value}{place})"
+        return f"{self.name} of {self.entity} (key {(self.key or 'none')[:24]}, {self.outcome.value}{place})"
 
 
 @dataclass
