@@ -6,6 +6,7 @@
 -- DuckDB knows only the types of tables' columns. In `(SELECT number UNION ALL SELECT id FROM file)`, the first row is the
 -- value, and the second lends it such a type.
 -- NOT INDEXED keeps SQLite from indexing the whole table `journal` for one query, instead of reading a range of it.
+-- The views named `local_…` show what the file has. Those without that prefix are at the end, and fail if it is not whole.
 
 -- One row per committed event of the groups that this node has, oldest first.
 -- Numbers are cut out of the text, as `json_quote` keeps only 15 digits and the operator `->` needs SQLite 3.38.
@@ -73,6 +74,50 @@ WHERE j.type = 2 AND j.log_index > g.commit_index AND g.kind != ''
     SELECT min(coalesce(b.first_position, 0)) FROM groups AS g LEFT JOIN view_bounds AS b ON b.replica = g.replica
     WHERE g.replica NOT NULL);
 
+-- The cluster's groups according to this file's copy of the directory, which is group 0. No rows without a whole copy.
+-- A replica that does not vote is still being copied, or has been left behind. A backup has the highest node number.
+CREATE VIEW internal_shards AS
+WITH replicas AS MATERIALIZED (
+  SELECT
+    g.replica, g.group_id, c.log_index AS checkpoint_index, coalesce(b.first_position, 0) AS first_position, b.is_behind,
+    g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AS is_whole
+  FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica),
+directory AS MATERIALIZED (SELECT * FROM replicas WHERE group_id = 0 AND is_whole),
+directory_events AS MATERIALIZED (
+  SELECT j.log_index, e.value AS event
+  FROM directory AS r
+  CROSS JOIN journal AS j NOT INDEXED
+    ON j.position >= r.first_position AND j.replica = r.replica AND j.log_index > r.checkpoint_index
+  CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+  WHERE j.type = 2 AND e.type = 'object'),
+-- Each shard with the voters that the directory has recorded last. Only its first row has its kind.
+shards AS MATERIALIZED (
+  SELECT group_id, group_concat(kind) AS kind, voters, max(log_index)
+  FROM (
+    SELECT
+      json_extract(s.value, '$.group') AS group_id, json_extract(s.value, '$.kind') AS kind,
+      json_extract(s.value, '$.reported.voters') AS voters, 0 AS log_index
+    FROM directory AS r CROSS JOIN entities AS e ON e.replica = r.replica
+    CROSS JOIN json_each(CASE WHEN json_valid(e.state) THEN e.state ELSE '{}' END, '$.shards') AS s
+    UNION ALL
+    SELECT json_extract(event, '$.kindRegistered.firstGroup') + s.key, json_extract(event, '$.kindRegistered.name'), s.value, log_index
+    FROM directory_events CROSS JOIN json_each(event, '$.kindRegistered.voters') AS s
+    UNION ALL
+    SELECT json_extract(s.value, '$.group'), NULL, json_extract(s.value, '$.voters'), log_index
+    FROM directory_events CROSS JOIN json_each(coalesce(
+      json_extract(event, '$.configurationsReported.configurations'), json_extract(event, '$.recovered.recovery.takeovers'))) AS s)
+  WHERE group_id != 0 GROUP BY group_id)
+-- A voter without a row in `groups` has yet to create a new shard, so it only lags. A removed replica leaves its row.
+SELECT
+  s.group_id, s.kind, r.is_whole IS NOT 1 OR r.is_behind IS 1 AS is_behind,
+  CASE
+    WHEN f.node = 4294967295 THEN r.is_whole IS NOT 1
+    WHEN f.node NOT IN (SELECT value FROM json_each(s.voters)) THEN 1
+    ELSE r.is_whole IS NOT 1 AND s.group_id IN (SELECT group_id FROM groups) END AS is_absent
+FROM shards AS s LEFT JOIN replicas AS r ON r.group_id = s.group_id CROSS JOIN file AS f
+UNION ALL
+SELECT 0, '', 0, 0 FROM directory WHERE checkpoint_index > 0 OR EXISTS (SELECT 1 FROM directory_events);
+
 -- One row: whether the other views have all that the node knew of, and if not, what they lack.
 CREATE VIEW journal_status AS
 WITH replicas AS MATERIALIZED (
@@ -80,7 +125,6 @@ WITH replicas AS MATERIALIZED (
     g.replica, g.group_id, g.kind || '/' || g.number AS shard, g.commit_index, c.log_index AS checkpoint_index,
     coalesce(b.first_position, 0) AS first_position,
     max(c.log_index, coalesce(b.erased_through, 0)) AS erased_through,
-    g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AND b.is_behind IS NOT 1 AS is_whole,
     g.first_index > 1 AND g.group_id != 0 AND b.has_gaps IS NOT 1 AS is_trimmed,
     -- A fetch that skips records cannot match messages with their completions. One that only ends early can.
     b.has_gaps IS NOT 1 OR b.is_behind AS has_all_actions,
@@ -94,29 +138,6 @@ since_checkpoints AS MATERIALIZED (
     count(*) FILTER (WHERE j.entity = '' AND j.log_index > r.erased_through AND instr(j.actions, '{"erase":')) AS erasures
   FROM journal AS j CROSS JOIN replicas AS r ON r.replica = j.replica
   WHERE j.position >= (SELECT min(first_position) FROM replicas) AND r.group_id != 0),
-directory_events AS MATERIALIZED (
-  SELECT j.log_index, e.value AS event
-  FROM replicas AS r
-  CROSS JOIN journal AS j NOT INDEXED
-    ON j.position >= r.first_position AND j.replica = r.replica AND j.log_index > r.checkpoint_index
-  CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
-  WHERE r.group_id = 0 AND j.type = 2 AND e.type = 'object'),
--- The cluster's shards, each with the voters that the directory has recorded last.
-shards AS MATERIALIZED (
-  SELECT group_id, voters, max(log_index)
-  FROM (
-    SELECT json_extract(s.value, '$.group') AS group_id, json_extract(s.value, '$.reported.voters') AS voters, 0 AS log_index
-    FROM replicas AS r CROSS JOIN entities AS e ON e.replica = r.replica
-    CROSS JOIN json_each(CASE WHEN json_valid(e.state) THEN e.state ELSE '{}' END, '$.shards') AS s
-    WHERE r.group_id = 0
-    UNION ALL
-    SELECT json_extract(event, '$.kindRegistered.firstGroup') + s.key, s.value, log_index
-    FROM directory_events CROSS JOIN json_each(event, '$.kindRegistered.voters') AS s
-    UNION ALL
-    SELECT json_extract(s.value, '$.group'), json_extract(s.value, '$.voters'), log_index
-    FROM directory_events CROSS JOIN json_each(coalesce(
-      json_extract(event, '$.configurationsReported.configurations'), json_extract(event, '$.recovered.recovery.takeovers'))) AS s)
-  WHERE group_id != 0 GROUP BY group_id),
 -- The actions since the checkpoints. An erased entry has none, but its third and fourth bytes from the end count its work.
 -- A file without checkpoints has them for its whole history, and SQLite moves them to temporary files. So they are
 -- collected only if there are messages to count, and without their payloads.
@@ -165,18 +186,16 @@ facts AS MATERIALIZED (
      WHERE sent AND is_open) AS messages,
     (SELECT count(*) FROM unconfirmed_events) AS unconfirmed,
     erasures + (SELECT count(*) FROM scrubs WHERE replica IN (SELECT replica FROM replicas)) AS erasures,
-    -- A replica that does not vote is still being copied, or has been left behind. A backup has the highest node number.
-    (SELECT (
-       SELECT count(*) FROM shards AS s LEFT JOIN replicas AS r ON r.group_id = s.group_id CROSS JOIN file AS f
-       WHERE r.is_whole IS NOT 1 OR (f.node != 4294967295 AND f.node NOT IN (SELECT value FROM json_each(s.voters))))
-     FROM replicas WHERE group_id = 0 AND is_whole AND (checkpoint_index > 0 OR EXISTS (SELECT 1 FROM directory_events))
-    ) AS missing,
+    (SELECT CASE WHEN min(group_id) = 0 THEN sum(is_absent OR is_behind) END FROM internal_shards) AS missing,
     (SELECT count(*) FROM replicas WHERE is_trimmed) AS trimmed,
     nullif(max(coalesce(newest, 0), (SELECT coalesce(max(checkpoint_time), 0) FROM replicas)), 0) AS newest
   FROM since_checkpoints)
+-- A node that has peers cannot know what they have committed without it.
 SELECT
-  (SELECT CAST(unconfirmed = 0 AND erasures = 0 AND missing IS 0 AND messages = 0 AND total = 0 AS INTEGER) FROM placeholder_rows
-   UNION ALL SELECT id FROM file) AS complete,
+  (SELECT CAST(
+     unconfirmed = 0 AND erasures = 0 AND missing IS 0 AND messages = 0 AND total = 0
+       AND CASE WHEN NOT EXISTS (SELECT 1 FROM peers) THEN 1 END AS INTEGER)
+   FROM placeholder_rows UNION ALL SELECT id FROM file) AS complete,
   (SELECT CAST(unconfirmed AS INTEGER) UNION ALL SELECT id FROM file) AS unconfirmed_events,
   (SELECT CAST(erasures AS INTEGER) UNION ALL SELECT id FROM file) AS erasures_under_way,
   (SELECT CAST(missing AS INTEGER) UNION ALL SELECT id FROM file) AS shards_missing,
@@ -186,29 +205,34 @@ SELECT
   (SELECT CAST(total AS INTEGER) FROM placeholder_rows UNION ALL SELECT id FROM file) AS placeholders
 FROM facts;
 
--- The rows of `events`, found through the index for `WHERE entity = …`. Rows after the last complete run are scanned.
-CREATE VIEW entity_events AS
-SELECT
-  e.position, e.shard, e."index", e.term, e.kind, p.entity, e.revision, e.type, e.data, e.request_id, e.recorded_at
+-- Where each entity's entries are, found through the index for `WHERE entity = …`. Rows after the last complete run are
+-- scanned. SQLite computes every column of a UNION ALL, so the expensive ones are added outside of it.
+CREATE VIEW internal_positions AS
+SELECT p.entity, p.replica, p.position - d.value AS position
 FROM index_runs AS r
 CROSS JOIN entity_positions AS p ON p.run = r.last_position
 CROSS JOIN json_each(p.distances) AS d
-CROSS JOIN events AS e ON e.position = p.position - d.value
 WHERE r.is_complete
 UNION ALL
-SELECT position, shard, "index", term, kind, entity, revision, type, data, request_id, recorded_at FROM events
+SELECT entity, replica, position + 0 FROM journal NOT INDEXED
 WHERE position > (SELECT coalesce(max(last_position), 0) FROM index_runs WHERE is_complete);
 
+-- The rows of `events`, found by entity.
+CREATE VIEW local_entity_events AS
+SELECT
+  e.position, e.shard, e."index", e.term, e.kind, p.entity, e.revision, e.type, e.data, e.request_id, e.recorded_at
+FROM internal_positions AS p CROSS JOIN events AS e ON e.position = p.position;
+
 -- The rows of `entity_events`, with the name of the token or certificate that sent the command.
-CREATE VIEW entity_history AS
+CREATE VIEW local_entity_history AS
 SELECT
   e.*,
   (SELECT CAST(CASE WHEN json_valid(j.metadata) THEN json_extract(j.metadata, '$.caller') END AS TEXT)
    FROM journal AS j WHERE j.position = e.position UNION ALL SELECT name FROM file) AS caller
-FROM entity_events AS e;
+FROM local_entity_events AS e;
 
 -- Entity states as of each shard's newest checkpoint: its entry, its time, and how many entries were committed since.
-CREATE VIEW entity_states AS
+CREATE VIEW local_entity_states AS
 WITH shards AS MATERIALIZED (
   SELECT
     g.replica,
@@ -284,6 +308,7 @@ CROSS JOIN json_each(v.value) AS e;
 --   SQLite 3.37 and 3.38, of a WITH.
 -- `+ 0` and a unary `+` remove a column's type, so that it is the same in all parts of a UNION ALL. SQLite optimizes
 -- less if the types differ.
+-- The `tag` is the first of the ID's colon-separated parts that begins with `@`, as in Swift's `Sharding.tag`.
 
 -- The rows of `entity_states` for counters and ledgers. If `is_current` is 1, `events_since_checkpoints` has no row for
 -- the entity. If it is 0, there may be such rows.
@@ -319,7 +344,7 @@ FROM shards AS g CROSS JOIN staged_states AS s ON s.replica = g.replica
 WHERE g.has_staged;
 
 -- Each counter's current balance: its stored state, plus the events since.
-CREATE VIEW counters AS
+CREATE VIEW local_counters AS
 -- Step 1: a changed counter has one term for its state, and one for each event.
 -- The state `{}` is a placeholder from a node that does not run the kind.
 WITH terms AS (
@@ -344,35 +369,50 @@ changed AS (
 SELECT
   entity,
   (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
-  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
+  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision,
+  (SELECT CAST(substr(entity, nullif(instr(':' || entity, ':@'), 0), instr(substr(entity, instr(':' || entity, ':@')) || ':', ':') - 1)
+   AS TEXT) UNION ALL SELECT name FROM file) AS tag
 FROM (
   SELECT entity, json_extract(state, '$.balance') AS balance, revision + 0 AS revision FROM internal_states
   WHERE kind = 'counter' AND is_current AND state != '{}' AND revision > 0
   UNION ALL
   SELECT entity, balance, newest FROM changed WHERE newest > 0);
 
--- One row per change of a counter. Finds a counter as `entity_events` does.
+-- One row per committed event, with what the histories of counters and ledgers have in common. `path` locates the event
+-- in `events`. Most entries have a single one, and are not split.
+CREATE VIEW internal_changes AS
+SELECT
+  g.kind, p.entity, j.events, j.reply, j.actions, coalesce(e.fullkey, '$[0]') AS path, coalesce(e.key, 0) AS place,
+  (SELECT CAST(j.first_revision + coalesce(e.key, 0) AS INTEGER) UNION ALL SELECT id FROM file) AS revision,
+  (SELECT CAST(strftime('%Y-%m-%dT%H:%M:%fZ', j.recorded_at / 1000.0, 'unixepoch') AS TEXT) UNION ALL SELECT name FROM file) AS time,
+  j.request_key AS key,
+  (SELECT CAST(CASE WHEN json_valid(j.metadata) THEN json_extract(j.metadata, '$.caller') END AS TEXT)
+   UNION ALL SELECT name FROM file) AS caller,
+  (SELECT CAST(substr(p.entity, nullif(instr(':' || p.entity, ':@'), 0), instr(substr(p.entity, instr(':' || p.entity, ':@')) || ':', ':') - 1)
+   AS TEXT) UNION ALL SELECT name FROM file) AS tag
+FROM internal_positions AS p
+CROSS JOIN groups AS g ON g.replica = p.replica
+CROSS JOIN journal AS j ON j.position = p.position
+LEFT JOIN json_each(CASE WHEN instr(j.events, '},') THEN j.events END) AS e
+WHERE j.type = 2 AND j.log_index BETWEEN g.first_index AND g.commit_index AND typeof(j.events) = 'text' AND j.events != '[]';
+
+-- One row per change of a counter.
 -- The cause and the balance follow from the event's own entry, by the rules of `CounterChange` in Swift. So trimming and
 -- erasure cannot make them wrong, and no rows have to be sorted.
-CREATE VIEW counter_history AS
+CREATE VIEW local_counter_history AS
 -- Step 1: classify the entries. Only `set` cancels the expiry, and the expiry is a counter's only timer.
 WITH changes AS (
   SELECT
-    e.entity, e.revision, e.recorded_at, j.events, j.reply, j.request_key, j.metadata,
-    e.revision - j.first_revision AS place,
-    json_extract(j.events, '$[' || (e.revision - j.first_revision) || '].incremented.by') AS amount,
+    *, json_extract(events, path || '.incremented.by') AS amount,
     CASE
-      WHEN j.reply IS NOT CAST(CAST(j.reply AS INTEGER) AS TEXT) THEN CASE WHEN instr(j.actions, '[{"done":') = 1 THEN 'expire' END
-      WHEN instr(j.actions, '[{"cancel":"expiry"}') = 1 THEN 'set'
+      WHEN reply IS NOT CAST(CAST(reply AS INTEGER) AS TEXT) THEN CASE WHEN instr(actions, '[{"done":') = 1 THEN 'expire' END
+      WHEN instr(actions, '[{"cancel":"expiry"}') = 1 THEN 'set'
       ELSE 'add' END AS cause
-  FROM entity_events AS e CROSS JOIN journal AS j ON j.position = e.position
-  WHERE e.kind = 'counter')
+  FROM internal_changes WHERE kind = 'counter')
 -- Step 2: an addition replies with the new balance, `set` replies with the previous one, and an expiry ends at 0.
 -- If a change does not fit into 64 bits, `set` has up to three events, and an expiry has two.
 SELECT
-  entity,
-  revision,
-  (SELECT CAST(recorded_at AS TEXT) UNION ALL SELECT name FROM file) AS time,
+  entity, revision, time,
   (SELECT CAST(amount AS INTEGER) UNION ALL SELECT id FROM file) AS amount,
   (SELECT CAST(CASE cause
      WHEN 'add' THEN reply
@@ -381,10 +421,23 @@ SELECT
      WHEN 'expire' THEN -iif(place = 0, coalesce(json_extract(events, '$[1].incremented.by'), 0), 0)
      END AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
   (SELECT CAST(cause AS TEXT) UNION ALL SELECT name FROM file) AS cause,
-  request_key AS key,
-  (SELECT CAST(CASE WHEN json_valid(metadata) THEN json_extract(metadata, '$.caller') END AS TEXT)
-   UNION ALL SELECT name FROM file) AS caller
+  key, caller, tag
 FROM changes;
+
+-- One row per change of a ledger's balance. The other events only concern holds and messages.
+CREATE VIEW local_ledger_history AS
+WITH changes AS (
+  SELECT *, substr(event, 3, instr(event, '":') - 3) AS type
+  FROM (SELECT *, iif(instr(events, '},'), json_extract(events, path), substr(events, 2)) AS event FROM internal_changes)
+  WHERE kind = 'ledger')
+SELECT
+  entity, revision, time,
+  (SELECT CAST(json_extract(events, path || '.' || type || '.by') AS INTEGER) UNION ALL SELECT id FROM file) AS amount,
+  (SELECT CAST(json_extract(events, path || '.' || type || '.balance') AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  (SELECT CAST(CASE type WHEN 'added' THEN 'add' WHEN 'settled' THEN 'settle' END AS TEXT) UNION ALL SELECT name FROM file) AS cause,
+  key, caller, tag,
+  (SELECT CAST(json_extract(events, path || '.' || type || '.note') AS TEXT) UNION ALL SELECT name FROM file) AS note
+FROM changes WHERE type IN ('added', 'settled');
 
 -- The balances of changed ledgers. Every event has the balance after it, so the row with the newest revision counts.
 -- An event is an object whose only field is named after the event's type, and contains its data.
@@ -430,11 +483,13 @@ FROM (SELECT *, max(revision) OVER (PARTITION BY entity, hold) AS newest FROM me
 WHERE revision = newest AND until NOT NULL;
 
 -- Each ledger's current balance.
-CREATE VIEW ledgers AS
+CREATE VIEW local_ledgers AS
 SELECT
   entity,
   (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
-  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
+  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision,
+  (SELECT CAST(substr(entity, nullif(instr(':' || entity, ':@'), 0), instr(substr(entity, instr(':' || entity, ':@')) || ':', ':') - 1)
+   AS TEXT) UNION ALL SELECT name FROM file) AS tag
 FROM (
   SELECT entity, json_extract(state, '$.balance') AS balance, revision + 0 AS revision FROM internal_states
   WHERE kind = 'ledger' AND is_current AND revision > 0
@@ -442,7 +497,7 @@ FROM (
   SELECT entity, balance, revision FROM internal_changed_ledgers);
 
 -- The ledgers' open holds. `until` is in milliseconds since 1970.
-CREATE VIEW ledger_holds AS
+CREATE VIEW local_ledger_holds AS
 SELECT
   entity, CAST(hold AS TEXT) AS hold,
   (SELECT CAST(estimate AS INTEGER) UNION ALL SELECT id FROM file) AS estimate,
@@ -456,7 +511,7 @@ FROM (
 WHERE until NOT NULL;
 
 -- The rows of `ledgers`, with what is held and available. An estimate has the sign of the change that it reserves.
-CREATE VIEW ledger_balances AS
+CREATE VIEW local_ledger_balances AS
 -- Step 1: a changed ledger has one row for its balance, and one without a revision for each hold. All of them get the
 -- sums of the estimates, and the first is kept.
 WITH changed AS (
@@ -475,7 +530,9 @@ SELECT
   (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
   (SELECT CAST(coalesce(held, 0) AS INTEGER) UNION ALL SELECT id FROM file) AS held,
   (SELECT CAST(balance + coalesce(estimates, 0) AS INTEGER) UNION ALL SELECT id FROM file) AS available,
-  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
+  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision,
+  (SELECT CAST(substr(entity, nullif(instr(':' || entity, ':@'), 0), instr(substr(entity, instr(':' || entity, ':@')) || ':', ':') - 1)
+   AS TEXT) UNION ALL SELECT name FROM file) AS tag
 FROM (
   SELECT
     entity, json_extract(state, '$.balance') AS balance, revision + 0 AS revision,
@@ -564,3 +621,68 @@ SELECT
   CAST(json_extract(w.item, '$.parked') AS TEXT) AS parked
 FROM open_work AS w
 WHERE json_type(w.item, '$.order.perform') IS NOT NULL;
+
+-- One row per kind of which the file lacks a shard. SQL cannot raise an error in a query, so `failure` passes its message
+-- as an invalid JSON path. Only a node with peers, one that has not joined yet, and a file from an archive can lack shards.
+CREATE VIEW internal_gaps AS
+WITH shards AS MATERIALIZED (SELECT * FROM internal_shards),
+kinds AS MATERIALIZED (
+  SELECT kind FROM shards WHERE is_absent
+  UNION
+  -- Without the directory, a kind is whole only if it was fetched without gaps.
+  SELECT k.kind FROM (SELECT kind FROM groups WHERE kind != '' UNION VALUES ('counter'), ('ledger')) AS k CROSS JOIN file AS f
+  WHERE NOT EXISTS (SELECT 1 FROM shards WHERE group_id = 0) AND (f.node IS NOT 4294967295 OR (
+    SELECT max(b.has_gaps) FROM groups AS g JOIN view_bounds AS b ON b.replica = g.replica WHERE g.kind = k.kind) IS NOT 0))
+SELECT
+  k.kind, f.is_fetched,
+  json_extract('{}', iif(f.is_fetched,
+    'this file has only some events of the kind ' || k.kind || ', so it has no balances. Fetch all, or query the shards.db of: holdfast cluster backup',
+    'this node lacks shards of the kind ' || k.kind || '. Query the shards.db of: holdfast cluster backup --to DIR. The views named local_* show only this part')
+  ) AS failure
+FROM (SELECT node IS 4294967295 AND name = 'archive' AS is_fetched FROM file) AS f CROSS JOIN kinds AS k
+WHERE f.is_fetched OR EXISTS (SELECT 1 FROM peers) OR NOT EXISTS (SELECT 1 FROM groups);
+
+-- These views begin with the one row of `file`, so that SQLite checks for gaps even if no row matches a query.
+-- The balances also fail for a placeholder, whose NULL a sum would skip.
+CREATE VIEW counters AS
+SELECT
+  entity,
+  (SELECT CAST(coalesce(balance, json_extract('{}', 'this file has no state of ' || entity || '. Query the shards.db of: holdfast cluster backup'))
+   AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  revision, tag
+FROM file CROSS JOIN local_counters AS v WHERE (SELECT failure FROM internal_gaps WHERE kind = 'counter') IS NULL;
+
+CREATE VIEW ledgers AS
+SELECT
+  entity,
+  (SELECT CAST(coalesce(balance, json_extract('{}', 'this file has no state of ' || entity || '. Query the shards.db of: holdfast cluster backup'))
+   AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  revision, tag
+FROM file CROSS JOIN local_ledgers AS v WHERE (SELECT failure FROM internal_gaps WHERE kind = 'ledger') IS NULL;
+
+CREATE VIEW ledger_balances AS
+SELECT
+  entity,
+  (SELECT CAST(coalesce(balance, json_extract('{}', 'this file has no state of ' || entity || '. Query the shards.db of: holdfast cluster backup'))
+   AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  held, available, revision, tag
+FROM file CROSS JOIN local_ledger_balances AS v WHERE (SELECT failure FROM internal_gaps WHERE kind = 'ledger') IS NULL;
+
+CREATE VIEW ledger_holds AS SELECT v.* FROM file CROSS JOIN local_ledger_holds AS v
+WHERE (SELECT failure FROM internal_gaps WHERE kind = 'ledger') IS NULL;
+
+CREATE VIEW entity_states AS SELECT v.* FROM file CROSS JOIN local_entity_states AS v
+WHERE (SELECT failure FROM internal_gaps) IS NULL;
+
+-- A file from an archive has the history that was requested.
+CREATE VIEW counter_history AS SELECT v.* FROM file CROSS JOIN local_counter_history AS v
+WHERE (SELECT failure FROM internal_gaps WHERE kind = 'counter' AND NOT is_fetched) IS NULL;
+
+CREATE VIEW ledger_history AS SELECT v.* FROM file CROSS JOIN local_ledger_history AS v
+WHERE (SELECT failure FROM internal_gaps WHERE kind = 'ledger' AND NOT is_fetched) IS NULL;
+
+CREATE VIEW entity_events AS SELECT v.* FROM file CROSS JOIN local_entity_events AS v
+WHERE (SELECT failure FROM internal_gaps WHERE NOT is_fetched) IS NULL;
+
+CREATE VIEW entity_history AS SELECT v.* FROM file CROSS JOIN local_entity_history AS v
+WHERE (SELECT failure FROM internal_gaps WHERE NOT is_fetched) IS NULL;

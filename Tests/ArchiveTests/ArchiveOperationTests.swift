@@ -85,6 +85,26 @@ import Testing
         }
     }
 
+    @Test func `a fetch has the requested history, and balances only if they are right`() async throws {
+        try await ArchivedNode.run { test in
+            let counters = try await test.node.entities(Counter.self, shards: 2)
+            for id in ["a", "b"] { try await counters[id].send(Counter.Increment(by: 5)) }
+            let between = try await test.moment()
+            try await counters["a"].send(Counter.Increment(by: 1))
+            _ = try await test.moment()
+            try await test.archiver().round()
+            let cases: [(FetchSelection, history: Int64, balances: Int64?)] = [
+                (.init(), 11, 11), (.init(kind: "counter"), 11, 11), (.init(entity: "a"), 6, nil),
+                (.init(since: between), 1, nil), (.init(until: between), 10, nil), (.init(kind: Wallet.kind), 0, nil),
+            ]
+            for (selection, history, balances) in cases {
+                #expect(try await test.fetched("SELECT total(amount) FROM counter_history", selection) == history)
+                let sum = try? await test.fetched("SELECT total(balance) FROM counters", selection)
+                #expect(sum == balances, "\(selection)")
+            }
+        }
+    }
+
     @Test func `a node that stops archives what it has answered`() async throws {
         try await ArchivedNode.run { test in
             await test.node.stop()

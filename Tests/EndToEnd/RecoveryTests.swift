@@ -161,7 +161,7 @@ extension Stage {
     fileprivate func entries(of nodes: [ChildNode]) async throws -> Set<Place> {
         var lines: [Substring] = []
         for node in nodes {
-            let export = try await expect(["journal", "export", "--data", node.launch.data], at: nil)
+            let export = try await expect(["journal", "export", "--partial", "--data", node.launch.data], at: nil)
             lines += export.split(separator: "\n").dropFirst().dropLast()
         }
         try #require(!lines.isEmpty)

@@ -264,7 +264,9 @@ private final class BalanceRun {
     func difference() throws -> String? {
         for view in ["counters", "ledgers", "ledger_holds", "ledger_balances"] {
             for source in [view, view + " WHERE entity = 'e1-1'"] {
-                let (new, old) = (try rows("SELECT * FROM " + source), try rows("SELECT * FROM old_" + source))
+                let columns = try rows("SELECT group_concat(name) FROM pragma_table_info('old_\(view)')")[0].dropFirst(
+                    2)
+                let (new, old) = (try rows("SELECT \(columns) FROM " + source), try rows("SELECT * FROM old_" + source))
                 if new != old { return "\(source): \(new) instead of \(old)" }
             }
         }

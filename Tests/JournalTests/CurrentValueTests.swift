@@ -31,7 +31,7 @@ import Testing
                 $0.commit(group1, LogIndex(UInt64(entries.count)))
             })
         try file.close()
-        return try folder.rows("SELECT * FROM " + (view ?? kind + "s"))
+        return try folder.rows("SELECT * FROM local_" + (view ?? kind + "s"))
     }
 
     @Test func `a counter's balance is exact at the ends of its range, and never spans an erasure`() throws {
@@ -39,10 +39,10 @@ import Testing
             (revision, #"{"incremented":{"by":\#(amount)}}"#)
         }
         let extremes = [step(1, .max), step(2, .min), step(3, .min + 1)]
-        #expect(try rows(of: "counter", after: extremes) == ["a|\(Int64.min)|3"])
-        #expect(try rows(of: "counter", after: [step(1, -1), step(2, .max), step(3, 1)]) == ["a|\(Int64.max)|3"])
-        #expect(try rows(of: "counter", after: [step(1, 10), step(3, 5), step(4, 1)]) == ["a|6|4"])
-        #expect(try rows(of: "counter", after: [step(1, 10), (2, #"{"reset":{}}"#)]) == ["a|NULL|2"])
+        #expect(try rows(of: "counter", after: extremes) == ["a|\(Int64.min)|3|NULL"])
+        #expect(try rows(of: "counter", after: [step(1, -1), step(2, .max), step(3, 1)]) == ["a|\(Int64.max)|3|NULL"])
+        #expect(try rows(of: "counter", after: [step(1, 10), step(3, 5), step(4, 1)]) == ["a|6|4|NULL"])
+        #expect(try rows(of: "counter", after: [step(1, 10), (2, #"{"reset":{}}"#)]) == ["a|NULL|2|NULL"])
     }
 
     @Test func `a ledger's balance is that of its newest event`() throws {
@@ -50,7 +50,7 @@ import Testing
             (1, #"{"added":{"by":9,"balance":9}}"#),
             (2, #"{"expired":{"by":0,"balance":9}},{"settled":{"by":-2,"balance":7}}"#),
         ]
-        #expect(try rows(of: "ledger", after: events) == ["a|7|3"])
+        #expect(try rows(of: "ledger", after: events) == ["a|7|3|NULL"])
     }
 
     @Test func `holds end by their events, and do not outlive an erasure`() throws {
@@ -66,7 +66,7 @@ import Testing
             try rows(of: "ledger", in: "ledger_holds", after: events) == [
                 "a|7|-2|1970-01-01T00:00:00.006Z", "a|up|8|1970-01-01T00:00:00.007Z",
             ])
-        #expect(try rows(of: "ledger", in: "ledger_balances", after: events) == ["a|9|10|15|7"])
+        #expect(try rows(of: "ledger", in: "ledger_balances", after: events) == ["a|9|10|15|7|NULL"])
     }
 
     @Test(arguments: ["[E,E,E]", #"{"1":[E,E],"2":[E]}"#])
@@ -85,7 +85,7 @@ import Testing
                 $0.checkpoint(group1, at: point, state)
                 $0.commit(group1, LogIndex(4))
             })
-        #expect(try folder.rows("SELECT * FROM counters") == ["alice|40|4"])
+        #expect(try folder.rows("SELECT * FROM counters") == ["alice|40|4|NULL"])
         try file.close()
     }
 
@@ -148,8 +148,9 @@ import Testing
         try folder.sql(oldBalanceViews)
         let connection = try Connection(path: folder.file, access: .readOnly)
         defer { connection.close() }
-        let steps = try [view, "old_" + view].map { source in
-            let statement = try connection.prepare("SELECT * FROM " + source)
+        let columns = try folder.rows("SELECT name FROM pragma_table_info('old_\(view)')").joined(separator: ", ")
+        let steps = try ["local_" + view, "old_" + view].map { source in
+            let statement = try connection.prepare("SELECT \(columns) FROM \(source)")
             while try statement.step() {}
             return sqlite3_stmt_status(statement.handle, SQLITE_STMTSTATUS_VM_STEP, 0)
         }
@@ -168,7 +169,7 @@ import Testing
         (file, _) = try JournalFile.opened(folder)
         try file.write(batch { $0.commit(group1, LogIndex(2)) })
         try file.close()
-        #expect(try folder.rows("SELECT * FROM counters") == ["alice|20|2"])
+        #expect(try folder.rows("SELECT * FROM counters") == ["alice|20|2|NULL"])
     }
 
     @Test(arguments: ["counters", "ledgers", "ledger_balances", "ledger_holds"])

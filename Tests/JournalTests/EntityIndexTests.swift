@@ -38,7 +38,7 @@ import Testing
             states.formUnion(try folder.rows("SELECT is_complete FROM index_runs"))
             for filter in ["", "WHERE entity = 'e\(step % 10)'"] {
                 #expect(
-                    try folder.rows("SELECT * FROM entity_events \(filter) ORDER BY position")
+                    try folder.rows("SELECT * FROM local_entity_events \(filter) ORDER BY position")
                         == folder.rows("SELECT * FROM events \(filter)"), "seed \(seed), step \(step)")
             }
             #expect(try problems(folder) == [], "seed \(seed), step \(step)")
@@ -58,8 +58,9 @@ import Testing
         let log = try IndexedLog()
         let plan = try log.folder.rows("EXPLAIN QUERY PLAN " + query)
         #expect(plan.contains { $0.hasSuffix("SEARCH p USING PRIMARY KEY (run=? AND entity=?)") }, "\(plan)")
+        let steps = plan.map { String($0.split(separator: "|")[3]).replacing(" journal", with: " j") }
         #expect(
-            plan.filter { $0.contains(" j ") || $0.hasSuffix(" j") }.map { $0.split(separator: "|")[3] } == [
+            Set(steps.filter { $0.contains(" j ") || $0.hasSuffix(" j") }) == [
                 "SEARCH j USING INTEGER PRIMARY KEY (rowid=?)", "SEARCH j USING INTEGER PRIMARY KEY (rowid>?)",
             ])
     }

@@ -106,11 +106,12 @@ import Testing
         "SELECT * FROM journal", "SELECT replica, first_index, count, hex(positions), hex(entities) FROM segments",
         "SELECT * FROM groups", "SELECT *, hex(meta) FROM checkpoints", "SELECT * FROM entities",
         "SELECT *, hex(replies) FROM sessions",
-        "SELECT * FROM request_keys", "SELECT * FROM discards", "SELECT * FROM events", "SELECT * FROM entity_states",
+        "SELECT * FROM request_keys", "SELECT * FROM discards", "SELECT * FROM events",
+        "SELECT * FROM local_entity_states",
         "SELECT * FROM shard_status", "SELECT * FROM work", "SELECT * FROM erasures",
         "SELECT * FROM key_answers", "SELECT replica, last_index, hex(entities), hex(hashes), checksum FROM key_hashes",
         "SELECT file_uuid, cluster_uuid, node, name, start_counter, next_replica, flushed_through FROM file",
-        "SELECT * FROM index_runs", "SELECT * FROM entity_positions", "SELECT * FROM entity_events",
+        "SELECT * FROM index_runs", "SELECT * FROM entity_positions", "SELECT * FROM local_entity_events",
         "SELECT * FROM staged_states", "SELECT * FROM staged_checkpoints",
         "SELECT start, process_uuid FROM starts", "SELECT * FROM peers",
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",
@@ -123,8 +124,9 @@ import Testing
             try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(version).path)
         }
         try then.put([UInt8](Data(contentsOf: Self.golden(version))))
-        // Views may have gained columns since, but the shipped ones show the same.
-        for view in try then.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
+        // Views may have gained columns since, but the shipped ones show the same. The file is one node's part.
+        let views = try then.rows("SELECT name FROM sqlite_schema WHERE type = 'view' AND name != 'internal_gaps'")
+        for view in views where !views.contains("local_" + view) {
             let columns = try then.rows("SELECT '[' || name || ']' FROM pragma_table_info('\(view)')")
             let query = "SELECT \(columns.joined(separator: ", ")) FROM \(view)"
             #expect(try now.rows(query) == then.rows(query), "\(view)")

@@ -25,7 +25,7 @@ import Testing
                 $0.hardState(.directory, term: Term(1), vote: nil)
             })
         #expect(try status() == "0|0|0|NULL")
-        try record(#"{"kindRegistered":{"firstGroup":1,"voters":[[1,2,3]]}}"#)
+        try record(#"{"kindRegistered":{"name":"counter","firstGroup":1,"voters":[[1,2,3]]}}"#)
     }
 
     private func status() throws -> String {
@@ -70,6 +70,39 @@ import Testing
         try file.close()
     }
 
+    @Test mutating func `with peers, a file is never called complete, and its views fail without a shard`() throws {
+        try commit(log.increments(2))
+        try file.connection.execute("INSERT INTO peers VALUES (2, 'two', 1, '', 0)")
+        #expect(try status() == "NULL|0|0|0")
+        func failingQueries() throws -> Int {
+            #expect(try folder.rows("SELECT balance FROM local_counters") == ["20"])
+            #expect(try folder.rows("SELECT count(*) FROM ledgers") == ["0"])
+            return [
+                "count(*) FROM counters", "1 FROM counters WHERE entity = 'unknown'", "1 FROM counter_history LIMIT 1",
+                "1 FROM file LEFT JOIN counter_history ON entity = name", "1 FROM entity_history WHERE revision > 9",
+                "1 FROM entity_events", "1 FROM entity_states",
+            ].count { query in
+                do { _ = try folder.rows("SELECT " + query) } catch {
+                    return "\(error)".contains("lacks shards of the kind counter")
+                        && "\(error)".contains("cluster backup")
+                }
+                return false
+            }
+        }
+        // Neither a replica that is behind nor one that is about to be created is absent.
+        try file.write(batch { $0.isBehind[group1] = true })
+        try record(#"{"kindRegistered":{"name":"ledger","firstGroup":2,"voters":[[1,2,3]]}}"#)
+        #expect(try failingQueries() == 0)
+        try record(#"{"configurationsReported":{"configurations":[{"group":1,"voters":[2,3],"learners":[1]}]}}"#)
+        #expect(try failingQueries() == 7)
+
+        // A node may remove its replica before the directory has heard of the new voters.
+        try record(#"{"configurationsReported":{"configurations":[{"group":1,"voters":[1,2,3]}]}}"#)
+        try file.write(batch { $0.retireGroup(group1) })
+        #expect(throws: JournalError.self) { try folder.rows("SELECT * FROM counters") }
+        try file.close()
+    }
+
     @Test mutating func `a shard that catches up is missing until the engine says otherwise`() throws {
         try file.write(batch { $0.isBehind[group1] = true })
         let (point, state) = checkpoint(log.increments(2)[1])
@@ -92,7 +125,7 @@ import Testing
     @Test mutating func `a fetch with a gap has no balances, and says so`() throws {
         let entries = log.increments(4)
         try file.writeExcerpt([(group1, Array(entries[..<2]))])
-        #expect(try status() == "1|0|0|0" && folder.rows("SELECT * FROM counters") == ["alice|20|2"])
+        #expect(try status() == "1|0|0|0" && folder.rows("SELECT * FROM counters") == ["alice|20|2|NULL"])
         try file.writeExcerpt([(group1, [entries[3]])])
         #expect(try status() == "0|0|0|1" && folder.rows("SELECT * FROM counters") == [])
         try file.close()
@@ -130,8 +163,8 @@ import Testing
         let copy = Folder()
         try copy.make()
         _ = try JournalReader(directory: folder.path).backup(to: copy.file)
-        #expect(try JournalStatus(ofFile: copy.file).complete)
-        #expect(try copy.rows("SELECT * FROM counters") == ["e1|10|4"])
+        #expect(try JournalStatus(ofFile: copy.file).complete == true)
+        #expect(try copy.rows("SELECT * FROM counters") == ["e1|10|4|NULL"])
         #expect(try copy.rows("SELECT entity, revision FROM events WHERE kind = 'counter'") == ["e1|4"])
         #expect(try copy.rows("SELECT entity FROM timers") == ["e2"])
         #expect(try JournalReader(file: copy.file).verify(replaying: [KindRuntime(Counter.self)]).problems == [])

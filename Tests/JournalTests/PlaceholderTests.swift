@@ -68,7 +68,7 @@ import Testing
         let reader = try write()
         defer { reader.close() }
         _ = try reader.backup(to: copy.file)
-        #expect(try copy.rows("SELECT * FROM counters") == ["alice|40|4"])
+        #expect(try copy.rows("SELECT * FROM counters") == ["alice|40|4|NULL"])
         #expect(try copy.rows("SELECT count(*) FROM entity_states") == ["0"])
         #expect(try copy.rows("SELECT complete FROM journal_status") == ["1"])
     }

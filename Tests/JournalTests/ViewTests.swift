@@ -126,10 +126,55 @@ import Testing
         let stored = try JournalReader(directory: folder.path).events(
             group1, entity: Array("alice".utf8), after: 0, limit: 9)
         #expect(stored.map(\.counterChange?.balance) == [5, nil, nil])
-        for view in ["counter_history", "entity_history"] {
+        for view in ["counter_history", "ledger_history", "entity_history"] {
             let plan = try folder.rows("EXPLAIN QUERY PLAN SELECT * FROM \(view) WHERE entity = 'alice'")
             #expect(plan.contains { $0.hasSuffix("(run=? AND entity=?)") }, "\(plan)")
             #expect(!plan.contains { $0.hasSuffix("SCAN j") }, "\(plan)")
+        }
+    }
+
+    @Test func `the ledger's history has each change of a balance, also among several events`() throws {
+        let folder = Folder()
+        let file = try journal(folder)
+        var log = LogMaker()
+        let settled = #"{"settled":{"by":-3,"balance":4,"hold":"h","estimate":-5,"note":"call"}}"#
+        let entries = [
+            record(#"[{"added":{"by":7,"balance":7,"note":"a},{\"b\":"}}]"#, "a:@t", request: .key(Array("k".utf8))),
+            record(#"[{"reserved":{"by":0,"balance":7,"hold":"h","estimate":-5,"until":9}}]"#, "a:@t", revision: 2),
+            record(#"[{"expired":{"by":0,"balance":7,"hold":"h"}},\#(settled)]"#, "a:@t", revision: 3, at: 59_999),
+            record("[]", "a:@t", revision: 5),
+        ].map { log.record($0) }
+        try file.write(
+            batch {
+                $0.createGroup(descriptor(2, kind: "ledger"))
+                $0.append(GroupID(2), entries)
+                $0.commit(GroupID(2), LogIndex(4))
+            })
+        try file.close()
+        #expect(
+            try folder.rows("SELECT * FROM ledger_history") == [
+                #"a:@t|1|1970-01-01T00:00:00.000Z|7|7|add|k|NULL|@t|a},{"b":"#,
+                "a:@t|4|1970-01-01T00:00:59.999Z|-3|4|settle|NULL|NULL|@t|call",
+            ])
+    }
+
+    @Test func `the column tag is the tag by which an entity is placed`() throws {
+        let folder = Folder()
+        let file = try journal(folder)
+        var log = LogMaker()
+        let ids = ["a", "@", "@a", "a@b", "a:@", "a:@b", "a:@b:@c", "a@b:@c:d", "ä:@ö:ü", "::@a::", "a: @b"]
+        let entries = ids.map { log.record(record(#"[{"incremented":{"by":1}}]"#, $0)) }
+        try file.write(
+            batch {
+                $0.append(group1, entries)
+                $0.commit(group1, entries[ids.count - 1].index)
+            })
+        try file.close()
+        let expected = ids.map { id in
+            id + "|" + (Sharding.tag(of: Array(id.utf8)).map { String(decoding: $0, as: UTF8.self) } ?? "NULL")
+        }
+        for view in ["counters", "counter_history"] {
+            #expect(try folder.rows("SELECT entity, tag FROM \(view)").sorted() == expected.sorted())
         }
     }
 
@@ -301,28 +346,32 @@ import Testing
         #expect(try problems() == [])
     }
 
-    /// Scripts use `SELECT *` and unqualified names. Add a line for a new view, and never change one.
+    /// Scripts use `SELECT *` and unqualified names. A new column comes last, and needs an upgrade step.
     @Test func `the columns of released views stay as they are`() throws {
         let events = "position,shard,index,term,kind,entity,revision,type,data,request_id,recorded_at"
         let columns = [
-            "counters": "entity,balance,revision", "ledgers": "entity,balance,revision", "events": events,
+            "counters": "entity,balance,revision,tag", "ledgers": "entity,balance,revision,tag", "events": events,
             "entity_events": events, "events_since_checkpoints": "kind,entity,revision,event",
             "entity_states": "kind,entity,revision,state,shard,as_of_index,as_of,entries_behind",
             "shard_status":
                 "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
             "entity_history": events + ",caller",
-            "counter_history": "entity,revision,time,amount,balance,cause,key,caller",
+            "counter_history": "entity,revision,time,amount,balance,cause,key,caller,tag",
+            "ledger_history": "entity,revision,time,amount,balance,cause,key,caller,tag,note",
             "open_work": "shard,kind,item", "unconfirmed_events": events,
             "journal_status":
                 "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed,messages_under_way,placeholders",
-            "ledger_balances": "entity,balance,held,available,revision",
+            "ledger_balances": "entity,balance,held,available,revision,tag",
             "ledger_holds": "entity,hold,estimate,expires_at",
             "messages": "shard,id,kind,entity,to_kind,to_entity,command,payload,sent_at,parked",
             "timers": "shard,id,kind,entity,name,command,payload,due_at,every_milliseconds,cron,zone,parked",
             "effects": "shard,id,kind,entity,effect,payload,asked_at,parked",
         ]
         for name in try folder.rows(releasedViews) {
-            #expect(try folder.rows("SELECT group_concat(name) FROM pragma_table_info('\(name)')") == [columns[name]])
+            #expect(
+                try folder.rows("SELECT group_concat(name) FROM pragma_table_info('\(name)')") == [
+                    columns[name.replacing("local_", with: "")]
+                ])
         }
     }
 

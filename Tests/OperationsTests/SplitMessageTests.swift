@@ -206,7 +206,9 @@ import Testing
                 }
             }
             let status = try JournalStatus(ofFile: "\(folder)/\(name)/journal.db")
-            #expect(status.messagesUnderWay == expected && status.complete == (expected == 0), "seed \(firstSeed)")
+            #expect(
+                status.messagesUnderWay == expected && (status.complete == false) == (expected > 0), "seed \(firstSeed)"
+            )
         }
     }
 

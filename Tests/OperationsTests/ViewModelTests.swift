@@ -5,12 +5,13 @@ import HoldfastLedger
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastProtocol
 import TestSupport
 import Testing
 
 @testable import HoldfastJournal
 
-/// Holds the views of a single node, its backups and their restores against a model of random commands.
+/// Holds the views of nodes, their backups and their restores against a model of random commands.
 @Suite(.queued, .endsIfHung) struct ViewModelTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
@@ -20,8 +21,9 @@ import Testing
 
     private static let ids = (10..<22).map { "customer-\($0)" }
 
-    private func start(_ name: String, retaining: Int? = nil) async throws -> Node {
+    private func start(_ name: String, retaining: Int? = nil, joining seed: Node? = nil) async throws -> Node {
         var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
+        configuration.seeds = seed.map { [$0.address] } ?? []
         configuration.listenAddress = "127.0.0.1:0"
         configuration.engine.retainedEntries = retaining
         configuration.engine.checkpointEntries = 8
@@ -81,6 +83,85 @@ import Testing
         #expect(found.sorted() == expected.sorted(), "\(path), seed \(firstSeed)")
     }
 
+    private func rows(_ query: String, in path: String) throws -> Set<String> {
+        let connection = try Connection(path: "\(folder)/\(path)", access: .readOnly)
+        defer { connection.close() }
+        let row = try connection.prepare(query)
+        var found = Set<String>()
+        while try row.step() { found.insert(row.text(0)) }
+        return found
+    }
+
+    /// Each view of each node has all rows of the model or fails, and the nodes' parts add up to the model.
+    /// - Returns: the first difference, which may be a node's lag.
+    private func difference(among nodes: Int, _ status: ClusterStatus) -> String? {
+        let expected = Set(balances.map { "\($0) \($1)" })
+        // Trimming may have removed some changes, but the newest one has the balance.
+        let views = ["counters", "ledgers", "ledger_balances", "counter_history", "ledger_history"]
+        for view in views {
+            func query(_ prefix: String) -> String {
+                "SELECT entity || ' ' || balance, max(revision) FROM \(prefix)\(view) GROUP BY entity"
+            }
+            var parts = Set<String>()
+            for node in 1...nodes {
+                let (path, kind) = ("\(node)/journal.db", view.hasPrefix("counter") ? "counter/" : "ledger/")
+                let isWhole = status.shards.allSatisfy {
+                    !$0.shard.hasPrefix(kind) || $0.voters.contains(NodeID(UInt32(node)))
+                }
+                guard let part = try? rows(query("local_"), in: path) else { return "local_\(view) fails in \(path)" }
+                let whole = try? rows(query(""), in: path)
+                guard whole == (isWhole ? part : nil), !isWhole || view.hasSuffix("history") || part == expected else {
+                    return "\(view) in \(path) is \(whole?.sorted() ?? ["an error"])"
+                }
+                parts.formUnion(part)
+            }
+            guard view.hasSuffix("history") ? parts.isSubset(of: expected) : parts == expected else {
+                return "the parts of \(view) are \(parts.sorted()) instead of \(expected.sorted())"
+            }
+        }
+        return nil
+    }
+
+    @Test mutating func `on one, three and five nodes, a view is whole or fails, and so is a copy`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var generator = RandomGenerator(seed: firstSeed)
+        var nodes = [try await start("1", retaining: 4)]
+        for count in [1, 3, 5] {
+            while nodes.count < count {
+                nodes.append(try await start("\(nodes.count + 1)", retaining: 4, joining: nodes[0]))
+            }
+            for round in 1...20 {
+                let id = try #require(Self.ids.randomElement(using: &generator))
+                if round % 10 == 0 { try await erase(id, on: nodes[0]) }
+                try await change(id, on: nodes[0], &generator)
+            }
+            try await nodes[0].waitFor(members: count)
+            try await nodes[0].waitUntilSettled()
+            let (model, first) = (self, nodes[0])
+            try await wait("the views of \(count) nodes, seed \(firstSeed)") {
+                model.difference(among: count, try await first.status()) == nil
+            }
+        }
+        let status = try await nodes[0].status()
+        for node in nodes { await node.abandon() }
+        #expect(difference(among: 5, status) == nil)
+
+        let partial = try #require(
+            (1...5).first { (try? rows("SELECT 1 FROM entity_events", in: "\($0)/journal.db")) == nil })
+        let reader = try JournalReader(directory: "\(folder)/\(partial)")
+        defer { reader.close() }
+        #expect(try JournalStatus(ofFile: reader.path).complete == false)
+        let refusals = [
+            #expect(throws: OperationFailure.self) { try Exporter.write(reader) { _ in } },
+            #expect(throws: OperationFailure.self) {
+                try reader.backup(to: "\(folder)/copy.db", approve: Restoration.requireRestorable)
+            },
+        ]
+        #expect(refusals.allSatisfy { $0?.message.contains("holdfast cluster backup") == true })
+        #expect(!FileManager.default.fileExists(atPath: "\(folder)/copy.db"))
+        #expect(try Exporter.write(reader, isPartial: true) { _ in } > 0)
+    }
+
     @Test mutating func `an idle node's journal has every command without its WAL`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var generator = RandomGenerator(seed: firstSeed)
@@ -124,7 +205,7 @@ import Testing
         try Backups.restore("\(folder)/node.db", to: "\(folder)/three")
         for path in ["backup/shards.db", "node.db", "two/journal.db", "three/journal.db"] {
             try expectModel(in: path)
-            #expect(try JournalStatus(ofFile: "\(folder)/\(path)").complete, "\(path)")
+            #expect(try JournalStatus(ofFile: "\(folder)/\(path)").complete == true, "\(path)")
         }
         let bytes = try #require(FileManager.default.contents(atPath: "\(folder)/backup/shards.db"))
         #expect(Self.ids[..<6].filter { bytes.range(of: Data($0.utf8)) != nil } == [])

@@ -281,17 +281,17 @@ def test_the_service_loses_no_credit_when_it_is_killed(
 @pytest.mark.parametrize(
     ("events", "count"),
     [
-        pytest.param([("k", 1), ("k", 1)], 0, id="one atomic settlement"),
-        pytest.param([("k", 1), ("other", 2)], 0, id="two calls"),
-        pytest.param([("k", 1), ("k", 2)], 1, id="two settlements"),
+        pytest.param([("k", "a"), ("k", "b")], 0, id="one atomic settlement"),
+        pytest.param([("k", "a"), ("other", "a")], 0, id="two calls"),
+        pytest.param([("k", "a"), ("k", "a")], 1, id="two settlements"),
     ],
 )
-def test_the_guides_query_counts_keys_that_were_settled_twice(events: list[tuple[str, int]], count: int) -> None:
+def test_the_guides_query_counts_keys_that_were_settled_twice(events: list[tuple[str, str]], count: int) -> None:
     [query] = re.findall(r'journal.db "(.*?)"', PAGE, re.DOTALL)
     journal = sqlite3.connect(":memory:")
     journal.execute("CREATE TABLE journal_status AS SELECT 0 AS shards_trimmed")
-    journal.execute("CREATE TABLE events (kind, shard, request_id, recorded_at)")
-    rows = [(f"settle:{key}", time) for key, time in events]
-    journal.executemany("INSERT INTO events VALUES ('ledger', 'ledger/0', ?, ?)", rows)
+    journal.execute("CREATE TABLE ledger_history (cause, key, entity)")
+    rows = [(f"settle:{key}", ledger) for key, ledger in events]
+    journal.executemany("INSERT INTO ledger_history VALUES ('settle', ?, ?)", rows)
     assert journal.execute(query).fetchone()[0] == f"{count} settled twice"
     journal.close()

@@ -12,13 +12,18 @@ import HoldfastShards
 /// Exports a journal or a backup as lines of JSON.
 package enum Exporter {
     /// Passes every line of an export to `line`, in order and with its line end.
+    /// - Parameter isPartial: whether to export a journal from which an import cannot make the whole cluster.
     /// - Returns: the number of entries.
     package static func write(
-        _ reader: JournalReader, progress: OperationProgress = { _, _ in }, line: ([UInt8]) throws -> Void
+        _ reader: JournalReader, isPartial: Bool = false, progress: OperationProgress = { _, _ in },
+        line: ([UInt8]) throws -> Void
     ) throws -> Int {
         try reader.requireNoLoss()
         // A running node may trim, move or erase entries at any time. Its WAL grows while the snapshot is open.
-        return try reader.withSnapshot { try writeLines(reader, progress, line) }
+        return try reader.withSnapshot {
+            if !isPartial { try Restoration.requireRestorable(reader) }
+            return try writeLines(reader, progress, line)
+        }
     }
 
     private static func writeLines(

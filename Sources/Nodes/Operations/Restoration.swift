@@ -25,6 +25,8 @@ package struct Restoration {
     private var openMessages: [GroupID: [OpenMessage]] = [:]
     /// The shards that lack entries which the others cannot do without.
     private var lacking: [String] = []
+    /// The shards in which the source's node did not vote, so that it may have only the beginning of their logs.
+    private var unfinished: [String] = []
     private let isImport: Bool
     package internal(set) var summary = RestoreReport()
     private let erasures: ErasureList?
@@ -102,6 +104,9 @@ package struct Restoration {
         let facts: SourceFacts =
             if let imported { imported } else { try SourceFacts(of: source, old, sorted, isPartial: isPartial) }
         if !facts.isOneMoment { try cutBack(&sorted, facts) }
+        if let node = try source.identity().node, node != NodeID(.max) {
+            unfinished = old.shards.filter { !$0.reported.voters.contains(node) }.map(\.name)
+        }
         try chooseEnds(of: sorted, at: time)
         if !inherited.earlierLosses.isEmpty {
             note(RestoreReport.note(earlierLossOf: Problem.list(inherited.earlierLosses.sorted())))
@@ -278,20 +283,34 @@ package struct Restoration {
 
     /// - Throws: `.refused` if the source lacks shards, or entries without which a message is lost or doubled.
     package func requireAllShards() throws(OperationFailure) {
-        if summary.missing.isEmpty {
-            if lacking.isEmpty { return }
-            throw OperationFailure(
-                .refused, "shards-missing",
-                "the source lacks entries of \(Problem.list(lacking)), so messages between entities may be lost or "
-                    + "doubled. Its node was behind there or had no replica, and the other shards cannot go back that "
-                    + "far. Nothing was made. Use another node's journal or a cluster's backup, or give --partial to "
-                    + "accept that.")
-        }
+        guard let gap else { return }
         throw OperationFailure(
             .refused, "shards-missing",
-            "the backup lacks \(counted(summary.missing.count, "shard")) that had no replica on its node: "
-                + "\(Problem.list(summary.missing)). Restore the backup of a node that had them all, or give --partial "
-                + "to start them empty.")
+            "the source \(gap). Nothing was made. Use another node's journal or a cluster's backup, or give --partial "
+                + "to accept that, and start missing shards empty.")
+    }
+
+    /// Checks a node's journal before a copy of it is handed to somebody who relies on restoring it.
+    /// - Throws: `.refused` if a restore would refuse it.
+    package static func requireRestorable(_ journal: JournalReader) throws {
+        guard let gap = try Restoration(journal, until: nil).gap else { return }
+        throw OperationFailure(
+            .refused, "shards-missing",
+            "this journal \(gap). A copy could not be restored, so none was made. `holdfast cluster backup` copies every "
+                + "shard. To copy only what this node has, give --partial.")
+    }
+
+    /// What the source lacks, as the predicate of a sentence.
+    private var gap: String? {
+        let absent = Set(summary.missing + unfinished).sorted()
+        if !absent.isEmpty {
+            return
+                "lacks \(counted(absent.count, "shard")) of which its node had no whole replica: \(Problem.list(absent))"
+        }
+        guard !lacking.isEmpty else { return nil }
+        return
+            "lacks entries of \(Problem.list(lacking)), so messages between entities may be lost or doubled. Its node "
+            + "was behind there or had no replica, and the other shards cannot go back that far"
     }
 
     private static func text(_ time: WallTime) -> String { Timestamp.iso8601(milliseconds: time.milliseconds) }

@@ -86,7 +86,7 @@ def current_values(life: Life) -> str | None:
                 served = {
                     (each.id, row["state"]["balance"], row["revision"]) for each, row in listed(life, kind).items()
                 }
-                if different := served ^ set(query(node.journal, f"SELECT * FROM {kind}s")):
+                if different := served ^ set(query(node.journal, f"SELECT entity, balance, revision FROM {kind}s")):
                     return f"the view {kind}s of {node.journal} and the list differ in {sorted(different, key=str)[:4]}"
             ledgers = {(each.id, state["held"], state["available"]) for each, state in states(life, "ledger").items()}
             if different := ledgers ^ set(query(node.journal, "SELECT entity, held, available FROM ledger_balances")):
@@ -203,11 +203,11 @@ def entity_events(life: Life, entity: Entity) -> str | None:
     columns = """shard, "index", entity, revision, type, coalesce(request_id, ''), data"""
     # One statement, so that both views show the same moment.
     both = " UNION ALL ".join(
-        f"SELECT '{view}', {columns} FROM {view} WHERE kind = ?1 AND entity = ?2"
-        for view in ("entity_events", "events")
+        f"SELECT '{view}', {columns} FROM {prefix}{view} WHERE kind = ?1 AND entity = ?2"
+        for prefix, view in (("local_", "entity_events"), ("", "events"))
     )
     for node in life.cluster.nodes:
-        if not life.cluster.is_upgraded and not query(node.journal, "SELECT 1 FROM migrations WHERE version = 8"):
+        if not query(node.journal, "SELECT 1 FROM sqlite_schema WHERE name = 'local_entity_events'"):
             continue
         rows = query(node.journal, both, entity.kind, entity.id)
         found, scanned = (sorted(row[1:] for row in rows if row[0] == view) for view in ("entity_events", "events"))

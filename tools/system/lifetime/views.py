@@ -23,14 +23,21 @@ _UNBALANCED_TRANSFERS = " UNION ALL ".join(
 )
 _QUERIES = {
     "node": ("node", "FROM file"),
+    "peers": ("node", "FROM peers"),
     "status": ("complete, unconfirmed_events, erasures_under_way, shards_missing", "FROM journal_status"),
     "activity": (f"messages_under_way, {_NEWEST_SECONDS}", "FROM journal_status"),
     "shards": ("shard, first_index, commit_index, checkpoint_index, checkpoint_configuration", "FROM shard_status"),
     "events": ('shard, "index", entity, revision, request_id', "FROM events WHERE kind != 'directory'"),
     "unconfirmed": ('shard, "index", entity, revision', "FROM unconfirmed_events"),
-    "counter": ("entity, revision, balance", "FROM counters"),
-    "ledger": ("entity, revision, balance, held, available", "FROM ledger_balances"),
-    "holds": ("entity, hold, estimate, expires_at", "FROM ledger_holds"),
+    "counter": ("entity, revision, balance", "FROM local_counters"),
+    "ledger": ("entity, revision, balance, held, available", "FROM local_ledger_balances"),
+    "holds": ("entity, hold, estimate, expires_at", "FROM local_ledger_holds"),
+    "changes": ("entity, revision, amount", "FROM local_counter_history"),
+    "ledger changes": ("entity, revision, amount", "FROM local_ledger_history"),
+    "amounts": (
+        "entity, revision, json_extract(data, '$.by'), kind",
+        "FROM events WHERE kind IN ('counter', 'ledger') AND type IN ('incremented', 'added', 'settled')",
+    ),
     "unbalanced": ("shard, request_id, first", f"FROM ({_UNBALANCED_TRANSFERS})"),
     "erased": (f"{_SHARD}, log_index", f"{_IN_JOURNAL} WHERE type = 2 AND typeof(events) = 'blob'"),
     "members": (f"{_SHARD}, log_index, CAST(events AS TEXT)", f"{_IN_JOURNAL} WHERE type = 1"),
@@ -49,7 +56,7 @@ class Views:
         }
         self.path = path
         self.node: int = self.rows["node"][0][0]
-        self.status: tuple[int, int, int, int | None] = self.rows["status"][0]
+        self.status: tuple[int | None, int, int, int | None] = self.rows["status"][0]
         self.messages: int = self.rows["activity"][0][0]
         self.newest_entry_at: float = self.rows["activity"][0][1]
         self.first: dict[str, int] = {row[0]: row[1] for row in self.rows["shards"]}
@@ -129,6 +136,19 @@ def _wrong_balance(life: Life, views: Views, cut: Cut, entity: Entity) -> str | 
     return f"{views.path} shows {entity} as {row}, and {last} has left {figures} at revision {revision}"
 
 
+def _wrong_history(views: Views) -> str | None:
+    for kind, name in (("counter", "changes"), ("ledger", "ledger changes")):
+        if sorted(views.rows[name]) != sorted(row[:3] for row in views.rows["amounts"] if row[3] == kind):
+            return f"in {views.path}, {kind}_history differs from the events"
+    return None
+
+
+def _fails(path: str, view: str) -> bool:
+    command = ["sqlite3", "-readonly", path, f"SELECT count(*) FROM {view}"]
+    result = subprocess.run(command, capture_output=True, text=True)
+    return "lacks shards" in result.stderr
+
+
 def _read_unless_gone(node: Node) -> list[Views]:
     """The operator may be removing or replacing its files."""
     try:
@@ -169,7 +189,7 @@ def end_and_read(life: Life, nodes: Sequence[Node], number: signal.Signals = sig
     problems = [_hidden_command(answered, ended + others)]
     for views in ended:
         cut = Cut(views.committed, time.monotonic(), time.monotonic())
-        problems += [_uncommitted_event(life, views)]
+        problems += [_uncommitted_event(life, views), _wrong_history(views)]
         problems += [_wrong_balance(life, views, cut, meter) for meter in METERS if meter in life.model.commands]
         lacks_shards = any(receipt.shard not in views.committed for _, receipt in answered)
         if views.status[0] and (views.rows["unconfirmed"] or lacks_shards):
@@ -193,7 +213,11 @@ def check_stopped(life: Life, first_stop_at: float) -> None:
         voters = [views.voters(shard)[0] for shard in views.committed if shard != "directory"]
         doubtful = sum(2 * len(stopped.intersection(each)) >= len(each) for each in voters)
         is_right = said in range(missing, missing + doubtful + 1)
-        is_right &= views.status[:3] == (said == views.messages == 0, 0, 0)
+        # Only a node that has never had a peer is certain.
+        complete: set[int | None] = {0} if said or views.messages else {None} if len(journals) > 1 else {None, 1}
+        is_right &= views.status[0] in complete and views.status[1:3] == (0, 0)
+        lacks_counters = any(shard.startswith("counter/") for shard in shards - set(views.committed))
+        is_right &= _fails(views.path, "counters") == _fails(views.path, "counter_history") == lacks_counters
         life.judge.expect("views-of-nodes", is_right, f"{views.path} lacks {missing} shards, and says {views.status}")
 
 
@@ -201,8 +225,10 @@ def check_copy(life: Life, path: str, cut: Cut, erased_too: Collection[Entity] =
     """A backup, a restored journal or a whole fetch. The customers have their answers."""
     views, model = Views(path), life.model
     check_atomic(life, [views])
-    is_right = views.status == (views.messages == 0, 0, 0, 0)
+    complete = 0 if views.messages else None if views.rows["peers"] else 1
+    is_right = views.status == (complete, 0, 0, 0) and not _fails(path, "entity_history")
     problems = [None if is_right else f"{path} has {views.messages} messages under way, and says {views.status}"]
+    problems.append(_wrong_history(views))
     for entity in model.entities("counter") + model.entities("ledger"):
         # An erasure may take effect before the entry in its receipt.
         is_doubtful = any(

@@ -100,6 +100,9 @@ struct JournalBackup: ParsableCommand {
     @Option(help: ArgumentHelp("The file to create; it must not exist.", valueName: "file"), completion: .file())
     var to: String
 
+    @Flag(help: "Copy even if the journal lacks shards, so that a restore needs --partial too.")
+    var partial = false
+
     @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
 
@@ -123,8 +126,10 @@ struct JournalBackup: ParsableCommand {
                 copying.end()
                 ProcessPriority.lower()
             },
-            verifying: { verifying.show($0, of: total) })
-        try output.show(found, ofFile: to, lines: ["\(to): \(found.text), verified"])
+            verifying: { verifying.show($0, of: total) },
+            approve: { if !partial { try Restoration.requireRestorable($0) } })
+        let verdict = partial ? "undamaged, but it may lack shards" : "verified"
+        try output.show(found, ofFile: to, lines: ["\(to): \(found.text), \(verdict)"])
     }
 }
 

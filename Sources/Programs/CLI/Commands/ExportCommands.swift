@@ -27,6 +27,9 @@ struct JournalExport: ParsableCommand {
     @Option(help: ArgumentHelp("The file to create. Default: standard output.", valueName: "file"), completion: .file())
     var to: String?
 
+    @Flag(help: "Export even if the journal lacks shards, such as to rescue the commands of a lost node.")
+    var partial = false
+
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
@@ -39,7 +42,7 @@ struct JournalExport: ParsableCommand {
         let sink = try LineSink(path: to)
         defer { sink.discard() }
         let entries = try output.withProgress("exporting") {
-            try Exporter.write(reader, progress: $0.show, line: sink.write)
+            try Exporter.write(reader, isPartial: partial, progress: $0.show, line: sink.write)
         }
         try sink.finish()
         // An export has the unconfirmed events and the erasures, so of all that a file may lack only shards matter.

@@ -158,7 +158,7 @@ struct JournalEvents: ShowingCommand {
         let status = try JournalStatus(ofFile: reader.path)
         output.note(status)
         // Every line of the standard output is an event.
-        if output.json, !status.complete {
+        if output.json, status.complete == false {
             StandardError.line(String(decoding: try JSON.encode(["journalStatus": status]), as: UTF8.self))
         }
     }
@@ -423,7 +423,7 @@ extension OutputOptions {
     }
 
     fileprivate func note(_ status: JournalStatus) {
-        guard !json, !status.complete else { return }
+        guard !json, status.complete == false else { return }
         StandardError.line(
             "note: this file's views are \(status.text). For complete numbers, ask the cluster, or read a new "
                 + "`holdfast cluster backup`\(status.messagesUnderWay > 0 ? ", taken while `outbox list` is empty" : "")."
@@ -433,11 +433,11 @@ extension OutputOptions {
 
 extension JournalStatus {
     fileprivate var text: String {
-        if complete {
+        if complete != false {
             let trimmed = shardsTrimmed > 0 ? "; older events of \(counted(shardsTrimmed, "shard")) are trimmed" : ""
-            // A follower may lack commands of one shard that are older than the newest entry of another.
             let newest = newestEntryAt.map { "; the newest entry is from \($0)" } ?? ""
-            return "complete as far as this file can tell" + newest + trimmed
+            return (complete == true ? "complete" : "complete unless other nodes have newer commands") + newest
+                + trimmed
         }
         var reasons: [String] = []
         if unconfirmedEvents > 0 {

@@ -18,16 +18,19 @@ extension JournalReader {
     ///   - progress: called regularly with the number of 4 KiB pages copied, and of all pages.
     ///   - copied: called when the copy no longer needs the journal, before it is verified.
     ///   - verifying: called with the number of entries verified.
+    ///   - approve: gets the verified copy, which is not kept if it throws.
     public func backup(
         to file: String, draft: String? = nil, progress: @escaping (_ copied: Int, _ total: Int) -> Void = { _, _ in },
-        copied: () -> Void = {}, verifying: @escaping (_ entries: Int64) -> Void = { _ in }
-    ) throws(JournalError) -> Verification {
+        copied: () -> Void = {}, verifying: @escaping (_ entries: Int64) -> Void = { _ in },
+        approve: (JournalReader) throws -> Void = { _ in }
+    ) throws -> Verification {
         let files = LocalFileSystem()
         guard files.size(file) == nil else {
-            throw .cannotWrite(file, "there is a file of that name already; a backup never overwrites one")
+            throw JournalError.cannotWrite(file, "there is a file of that name already; a backup never overwrites one")
         }
         guard files.size(file + "-wal") ?? 0 == 0 else {
-            throw .cannotWrite(file, "SQLite would apply \(file)-wal, which is left from another file, to the backup")
+            throw JournalError.cannotWrite(
+                file, "SQLite would apply \(file)-wal, which is left from another file, to the backup")
         }
         try requireNoLoss()
         let draft = draft ?? file + ".backup-\(UniqueID.random())"
@@ -41,14 +44,16 @@ extension JournalReader {
             try JournalFile.clean(copy: draft, using: draft + Self.workFolderSuffix)
         }
         let copy = try JournalReader(path: draft, index: nil)
+        defer { copy.close() }
         var verification = try copy.verify(progress: verifying)
-        copy.close()
         verification.noteLostStates()
         guard verification.isSound else {
-            throw .corrupt(path, "the backup was not kept: \(verification.problems[0])")
+            throw JournalError.corrupt(path, "the backup was not kept: \(verification.problems[0])")
         }
+        try approve(copy)
+        copy.close()
         guard files.size(file) == nil else {
-            throw .cannotWrite(file, "there is a file of that name by now; a backup never overwrites one")
+            throw JournalError.cannotWrite(file, "there is a file of that name by now; a backup never overwrites one")
         }
         try files.rename(draft, to: file)
         isDone = true

@@ -2,7 +2,8 @@ import HoldfastMigrations
 
 /// Whether the numbers in a file's views are complete: the row of the view `journal_status`.
 package struct JournalStatus: Encodable, Hashable, Sendable {
-    package let complete: Bool
+    /// Nil if nothing is known to be missing, but other nodes may have committed more.
+    package let complete: Bool?
     package let unconfirmedEvents: Int64
     package let erasuresUnderWay: Int64
     /// Nil if the file lacks the directory, which lists the shards.
@@ -45,7 +46,7 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
         let row = try connection.prepare("SELECT * FROM journal_status")
         guard try row.step() else { throw .corrupt(path, "the view `journal_status` has no row") }
         defer { row.reset() }
-        complete = row.integer(0) != 0 && loss == nil
+        complete = loss != nil ? false : row.isNull(0) ? nil : row.integer(0) != 0
         unconfirmedEvents = row.integer(1)
         erasuresUnderWay = row.integer(2)
         shardsMissing = row.isNull(3) ? nil : row.integer(3)
@@ -58,6 +59,7 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
     /// What the view reads and an older file may lack.
     private static let additions = [
         ("view_bounds", "replica", "TABLE " + ViewBounds.table),
+        ("peers", "node", "TABLE peers (node)"),
         ("work", "replica", "TABLE work (replica, item)"),
         ("scrubs", "replica", "TABLE scrubs (replica)"),
         ("staged_states", "replica", "TABLE staged_states (replica, entity, state, version)"),

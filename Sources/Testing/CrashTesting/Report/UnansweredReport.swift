@@ -107,7 +107,7 @@ struct UnansweredReport: Encodable, Sendable {
     }
 
     private static func query(from entry: Entry, folders: [String]) -> String? {
-        let rows = "FROM entity_events WHERE kind = \(literal(entry.kind)) AND entity = \(literal(entry.id))"
+        let rows = "FROM local_entity_events WHERE kind = \(literal(entry.kind)) AND entity = \(literal(entry.id))"
         // In a larger cluster, only some nodes have the entity.
         let counts = folders.map { folder in
             var count: Int64 = 0

@@ -221,7 +221,8 @@ def _copy_any_node(life: Life) -> str:
             node.send(signal.SIGCONT)
             time.sleep(life.dice.uniform(0, 0.1))
         if life.dice.random() < 0.4:
-            life.cluster.operate_on_files("journal backup", "--data", node.folder, "--to", path, is_done=exists(path))
+            words = ["--partial", "--data", node.folder, "--to", path]
+            life.cluster.operate_on_files("journal backup", *words, is_done=exists(path))
             return path
         node.send(signal.SIGSTOP)
         shell(life.judge, f"cp -a {node.folder} {path}")
