@@ -30,9 +30,9 @@ import Testing
         let faults: [Int: AnswerFault] = [1: .unknownAfterCommit]
         _ = proxy.note(commit, with: request.results(in: commit, under: faults), to: request)
         proxy.note(.init(results: request.results(in: commit, under: faults), faults: faults), of: request, since: .now)
-        let report = UnansweredReport(proxy.record.unanswered, folders: [])
+        let report = UnansweredReport(proxy.record.unanswered, receipts: proxy.record.receipts, changes: [])
         #expect(report.commands.map(\.outcome) == [.committed, .committed])
-        #expect(report.lines.count { $0.hasSuffix("` in an atomic request, key k") } == 2)
+        #expect(report.stories.map(\.role) == ["atomic requests with add on counter `a`"])
         #expect(proxy.record.receipts.count == 2 && proxy.record.injected == [.unknownAfterCommit: 1])
 
         let retry = atomic(["b", "a"])

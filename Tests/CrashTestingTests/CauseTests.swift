@@ -5,10 +5,11 @@ import Testing
 @testable import HoldfastCrashTesting
 
 @Suite(.queued) struct CauseTests {
-    private let proxy: HTTPProxy
+    private let run: ProxiedRun
+    private var proxy: HTTPProxy { run.proxy }
     private let add = "/v1/entities/counter/rate/add"
 
-    init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:]) }
+    init() throws { run = try ProxiedRun() }
 
     private func error(_ code: String) -> String { #"{"error":{"code":"\#(code)","message":"<why>"}}"# }
 
@@ -21,26 +22,14 @@ import Testing
         proxy.note(.init(results: results, status: status, body: answer.body), of: request, since: .now)
     }
 
-    private func report(passes: Bool = false) -> CrashTestReport {
-        var report = CrashTestReport(seed: 1, nodes: 3)
-        report.faults = ["errors": 1]
-        report.workload = WorkloadReport(
-            command: "true", isTest: true, run: CommandResult(passed: passes, ending: "it ended", output: []),
-            requestsFailed: 0, receipts: 0, areJournalsChecked: true, commands: 1,
-            unanswered: UnansweredReport(proxy.record.unanswered, folders: []), rejected: proxy.record.rejections.groups
-        )
-        report.conclude()
-        return report
-    }
-
     @Test(arguments: [true, false]) func `the verdict counts rejections by code, but no refusals`(passes: Bool) {
         for key in ["first", "second"] { post(add, key: key, gets: 409, error("request-id-conflict")) }
         post("/v1/atomic", gets: 400, error("malformed"))
         post(add, gets: 422, error("refused"))
-        let report = report(passes: passes)
+        let report = run.report(check: passes)
         #expect(report.verdict.contains("rejected: 2 × 409 request-id-conflict, 1 × 400 malformed"))
         #expect(!report.verdict.contains("422") && report.passed == passes && (report.likelyCause == nil) == passes)
-        #expect(report.lines.contains { $0.hasPrefix("rejected:") && $0.hasSuffix("POST \(add), key first") })
+        #expect(report.lines.contains { $0.hasPrefix("rejected:") && $0.contains("POST \(add), key first: <why>") })
     }
 
     @Test func `a batch counts for each rejected item, or once if it is rejected as a whole`() {
@@ -51,74 +40,6 @@ import Testing
         let groups = proxy.record.rejections.groups
         #expect(groups.map(\.summary) == ["1 × 409 c", "1 × 415 without a code"])
         #expect(groups[0].example.text.hasSuffix("POST /v1/batch, add on counter `b`, key kb"))
-    }
-
-    @Test func `the likely cause is the strongest evidence`() {
-        var cause: String { report().likelyCause?.observation ?? "" }
-        post(add, gets: 412, error("revision-differs"))
-        #expect(cause.hasPrefix("Unknown"))
-        post(add, key: "lost", gets: 504, "")
-        #expect(cause.contains("1 `add` command on counter `rate` got no final response, and may have committed"))
-        post(add, gets: 400, error("malformed"))
-        #expect(cause.contains(#/may have committed.*1 × 400 malformed/#))
-    }
-
-    @Test(arguments: [(70, 40, true), (59, 59, false), (110, 40, false)])
-    func `a window that has ended only because of the faults is named`(elapsed: Int, delay: Int, isNamed: Bool) {
-        var windows = OutlastedWindows()
-        for (key, time, delay) in [("first", 0, 0), ("last", elapsed, delay)] {
-            windows.note(
-                .init(status: 200), of: ProxiedCommand(kind: "counter", id: "rate", name: "add", key: key),
-                payload: ["expiresIn": 60], at: .seconds(100 + time), delay: .seconds(90 + delay))
-        }
-        var report = report()
-        report.outlastedWindows = windows.findings
-        report.conclude()
-        let text = "The faults delayed `add` on counter `rate` by 40 s in total, beyond its `expiresIn` window of 60 s."
-        #expect((report.likelyCause?.observation == text) == isNamed && windows.findings.isEmpty != isNamed)
-    }
-
-    @Test func `many commands with one outcome do not hide those with another`() throws {
-        for number in 0..<10 { post("/v1/entities/counter/c\(number)/add", gets: 504, "") }
-        post(add, gets: 503, error("unavailable"))
-        let cause = try #require(report().likelyCause)
-        let turnedAway = "1 `add` command on counter `rate` failed without a commit"
-        #expect(
-            cause.observation.contains("10 `add` commands on counter `…`") && cause.observation.contains(turnedAway))
-        #expect(cause.advice.contains("Retry with the same key") && cause.advice.contains("ignored the error"))
-        #expect(report().workload?.unanswered?.examples.first?.summary.contains(turnedAway) == true)
-    }
-
-    @Test func `every command and family of IDs is reported, however late it comes`() throws {
-        func send(_ command: String, customer: Int) {
-            let items = ["credit", "quota", "usage"].map { #"{"id":"\#($0):@c\#(customer)","command":"\#(command)"}"# }
-            post("/v1/atomic", #"{"kind":"ledger","commands":[\#(items.joined(separator: ","))]}"#, gets: 504, "")
-        }
-        for customer in 0..<9 { send("reserve", customer: customer) }
-        send("settle", customer: 9)
-        let report = report()
-        #expect(report.workload?.unanswered?.examples.count == 6)
-        #expect(report.lines.contains { $0.contains("9 `reserve` commands on ledger `credit:…`") })
-        #expect(report.lines.contains { $0.contains("reserve on `credit:@c0` in an atomic request") })
-        #expect(report.likelyCause?.observation.contains("1 `settle` command on ledger `credit:@c9`") == true)
-        let page = ReportPage(report).html
-        #expect(page.contains("1 <code>settle</code> command on ledger <code>credit:@c9</code>") && !page.contains("`"))
-    }
-
-    @Test(arguments: [nil, "8c0f6f0e-3c0b-4b53-9a43-0d6a1c2f7e55", "8c0f6f0e3c0b4b539a430d6a1c2f7e55"])
-    func `a rate limit without the call's key is listed, but not blamed`(key: String?) throws {
-        let limit = #"{"by":1,"max":5,"expiresIn":60}"#
-        let item = #"{"kind":"counter","id":"rate","command":"add","payload":\#(limit)}"#
-        post(add, limit, key: key, gets: 504, "")
-        post("/v1/batch", #"{"requests":[\#(item)]}"#, key: nil, gets: 504, "")
-        let alone = try #require(report().likelyCause)
-        #expect(alone.observation.hasPrefix("Unknown") && !alone.advice.contains("key"))
-
-        post("/v1/entities/counter/usage/add", #"{"by":1}"#, key: key, gets: 504, "")
-        post("/v1/entities/counter/quota/add", limit, key: "call-1", gets: 504, "")
-        let cause = try #require(report().likelyCause).observation
-        #expect(cause.contains("`usage`") && cause.contains("`quota`") && !cause.contains("`rate`"))
-        #expect(report().workload?.unanswered?.examples.last?.summary.contains("`rate`") == true)
     }
 
     @Test(arguments: [("attempt~call~1", true, "call"), ("input", true, "random"), ("input", false, "call")])
@@ -134,14 +55,32 @@ import Testing
         }
     }
 
-    @Test func `the page leads with the cause, and has tables in place of terminal output`() {
-        post(add, key: "lost", gets: 504, "")
-        post(add, gets: 400, error("malformed"))
-        let page = ReportPage(report()).html
-        let titles = page.split(separator: "\n").filter { $0.hasPrefix("<h2>") }.map { $0.dropFirst(4).dropLast(5) }
+    @Test(arguments: [true, false])
+    func `the terminal has one screen, which begins with the failed output`(testPasses: Bool) {
+        let names = (UInt8(ascii: "a")...UInt8(ascii: "z")).map { "role:\(Unicode.Scalar($0))" }
+        for name in names {
+            run.add(nil, to: name, .lost)
+            run.add(nil, to: name)
+        }
+        let report = run.report(
+            testPasses: testPasses, output: (1...50).map { "line \($0)" } + [String(repeating: "x", count: 999)])
+        let lines = report.lines
+        #expect(lines[0].hasPrefix(testPasses ? "check:" : "test:") && lines[1].hasPrefix("  | line 4"))
+        #expect(TerminalReport.height(lines) <= TerminalReport.rows && lines.last == report.verdict)
+        #expect(lines.contains { $0.hasSuffix("more lines in the full report") })
+        let page = ReportPage(report).html
         #expect(
-            titles.prefix(4) == ["Likely cause", "Results", "Rejected requests", "Commands without a final response"])
-        #expect(page.contains("<td>400 malformed</td><td>1</td>") && page.contains("<th>test</th><td>FAILED"))
-        #expect(page.contains("&lt;why>") && !page.contains("<why>"))
+            page.contains("line 1\n") && names.allSatisfy { page.contains("<td>add on counter <code>\($0)</code>") })
+    }
+
+    @Test func `the page begins with the failed output, and shows IDs as text`() {
+        run.add("<k>", to: "a%60b", .lost)
+        post(add, gets: 400, error("malformed"))
+        let page = ReportPage(run.report()).html
+        let titles = page.split(separator: "\n").filter { $0.hasPrefix("<h2>") }.map { $0.dropFirst(4).dropLast(5) }
+        #expect(titles.prefix(4) == ["What failed", "Likely cause", "What each role did next", "Rejected requests"])
+        #expect(page.contains("<td>400 malformed</td><td>1</td>") && page.contains("<th>check</th><td>FAILED"))
+        #expect(page.contains(#"<code>a\u0060b</code>, key <code>&lt;k></code>"#) && !page.contains("<why>"))
+        #expect(UnansweredReport.literal("$'") == "CAST(x'2427' AS TEXT)")
     }
 }

@@ -3,164 +3,143 @@ import Testing
 
 @testable import HoldfastCrashTesting
 
-/// The likely cause tells bugs apart by the fault, the outcome and the next command.
+/// Which commands are called doubled, which runs are unverified, and what is said about all others.
 @Suite(.queued) struct CommandStoryTests {
-    private static let random = ["8c0f6f0e3c0b4b539a430d6a1c2f7e55", "0d6a1c2f7e558c0f6f0e3c0b4b539a43"]
-    private let proxy: HTTPProxy
+    private static let uuids = ["8c0f6f0e-3c0b-4b53-9a43-0d6a1c2f7e55", "0d6a1c2f-7e55-4c0f-af0e-3c0b4b539a43"]
+    private let run: ProxiedRun
 
-    init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:]) }
+    init() throws { run = try ProxiedRun() }
 
-    /// The server sends a command, which fails as told or else is acknowledged.
-    private func send(
-        _ key: String?, to id: String = "calls", by amount: Int = 1, _ response: AnswerFault? = nil,
-        isCutOff: Bool = false, during fault: Fault? = nil
-    ) {
-        var message = HTTPMessage(
-            startLine: "POST /v1/entities/counter/\(id)/add HTTP/1.1", body: Array(#"{"by":\#(amount)}"#.utf8))
-        if let key { message.fields = [("idempotency-key", key)] }
-        var request = ProxiedRequest(message, queries: [:])
-        request.isOfServer = true
-        proxy.noteFault(fault)
-        _ = proxy.noteArrival(of: request)
-        let ending = HTTPProxy.Ending(
-            results: response?.followsCommit == false ? [:] : [0: .init(status: 200)],
-            faults: response.map { [0: $0] } ?? [:], status: response == nil ? 200 : nil)
-        proxy.note(isCutOff ? HTTPProxy.Ending(results: [:]) : ending, of: request, since: .now)
+    @Test(
+        arguments: [
+            [nil, nil], ["call-1", nil], ["auto~a", "auto~b"], ["call-1", "auto~b"], uuids, uuids.map { "bill-\($0)" },
+            ["8c0f6f0e3c0b4b539a430d6a1c2f7e55", "0d6a1c2f7e558c0f6f0e3c0b4b539a43"],
+            ["V1StGXR8_Z5jdHi6B-myT", "Uakgb_J5m9g-0JDMbcJqL"], ["call-2-1799054400", "call-2-1799054402"],
+            ["2@09:00:01", "2@09:00:03"],
+        ] as [[String?]])
+    func `a like command without a key or with a generated one doubles a commit`(keys: [String?]) {
+        run.add(keys[0], .lost)
+        run.add("auto~c", .failed(.brokenBeforeCommit))
+        run.add(keys[1])
+        #expect(run.doubled == ["calls"] && run.isUnverified)
+        #expect(run.report().likelyCause?.observation.hasPrefix("Doubled: add on counter `calls`. ") == true)
+        #expect(run.report(check: nil).verdict.contains("Add a --check"))
+        #expect(run.report(check: true).passed && run.report(check: nil, isManual: true).passed)
+        #expect(run.report(testPasses: false, check: nil).failed == ["test"])
     }
 
-    private func cause(ofTestThatFailsAfter fault: Fault? = nil) throws -> LikelyCause {
-        var report = CrashTestReport(seed: 1, nodes: 3)
-        report.faults = ["kill": 1]
-        report.records = [FaultRecord(fault: fault ?? .kill, victims: [], at: 0)]
-        report.workload = WorkloadReport(
-            command: "true", isTest: true, run: CommandResult(passed: fault == nil, ending: "it ended", output: []),
-            check: CommandResult(passed: false, ending: "it ended", output: []), requestsFailed: 0, receipts: 0,
-            areJournalsChecked: true, commands: 1, unanswered: UnansweredReport(proxy.record.unanswered, folders: []))
-        report.reusedKeys = proxy.record.reusedKeys
-        report.conclude()
-        return try #require(report.likelyCause)
-    }
-
-    @Test(arguments: [random, ["call-2-1799054400", "call-2-1799054402"], ["2@09:00:01", "2@09:00:03"]])
-    func `a key that changes with a restart doubles a committed command`(keys: [String]) throws {
-        send(keys[1] + "0", .brokenBeforeCommit, during: .workload)
-        send(keys[0], .brokenAfterCommit, during: .workload)
-        send(keys[1])
-        let cause = try cause()
+    @Test(arguments: [
+        ["call-2", "call-3"], ["order-10023400", "order-10023401"], ["1", "2"].map { uuids[0] + ":" + $0 },
+    ])
+    func `a chosen key belongs to another call`(keys: [String]) {
+        run.add(keys[0], .lost)
+        run.add(keys[1])
+        #expect(run.doubled.isEmpty && !run.isUnverified)
+        #expect(run.report().likelyCause?.observation == "The journals show no doubled command.")
         #expect(
-            cause.observation
-                == "The server was killed after 1 `add` command on counter `calls` had committed. It then "
-                + "sent the same command with another key. The key `\(keys[0])` was followed by `\(keys[1])`.")
-        #expect(cause.advice.contains("Derive the key") && !cause.advice.contains("respond"))
-        #expect(try self.cause(ofTestThatFailsAfter: .away).advice == cause.advice)
+            run.stories == [
+                "1 command committed without a response during `workload`. A like command then committed with another key."
+            ])
     }
 
-    @Test func `a server that responds first loses the command that it was killed before`() throws {
-        send("call-2", .brokenBeforeCommit, during: .workload)
-        send("call-7", .brokenAfterCommit, during: .workload)
-        send("call-12")
-        let cause = try cause()
-        #expect(
-            cause.observation == "The server was killed before 1 `add` command on counter `calls` had committed. It "
-                + "never sent it again with its key.")
-        #expect(cause.advice.contains("before you respond") && !cause.advice.contains("key"))
+    @Test func `a concurrent call does not hide the retry`() {
+        run.add("call-1", .lost)
+        run.add("call-2")
+        run.add(nil)
+        #expect(run.doubled == ["calls"])
     }
 
-    @Test(arguments: [random, ["order-100234", "order-100235"]])
-    func `the next call is not taken for a retry if the server keeps its keys`(keys: [String]) throws {
-        send("kept", .brokenAfterCommit, during: .workload)
-        send("kept")
-        send(keys[0], .unavailable, during: .withhold)
-        send(keys[1])
-        let cause = try cause()
-        #expect(
-            cause.observation == "During the fault `withhold`, 1 `add` command on counter `calls` failed without a "
-                + "commit. After that, the server never sent it again with its key.")
-        #expect(cause.advice.contains("ignored the error"))
+    @Test(arguments: [uuids[1], "auto~a"])
+    func `a random key is not blamed in a role whose keys outlive the server`(next: String) {
+        run.add("kept", .lost)
+        run.add("kept")
+        run.add(Self.uuids[0], .lost, during: .withhold)
+        run.add(next)
+        #expect(run.isUnverified && run.doubled.isEmpty == (next == Self.uuids[1]))
     }
 
-    @Test(arguments: ["call-5-retry", random[0]])
-    func `a new key after a lost response is a retry even if the server keeps its keys`(next: String) throws {
-        send("kept", .brokenAfterCommit, during: .workload)
-        send("kept")
-        send("call-5", .unknownAfterCommit, during: .withhold)
-        send(next)
-        let cause = try cause()
-        #expect(cause.observation.contains("with another key") && cause.advice.hasSuffix("Retry with the same key."))
+    @Test func `a command that comes again with its key is only counted`() {
+        run.add(Self.uuids[0], .lost, during: .errors)
+        run.add(Self.uuids[1])
+        run.add(Self.uuids[0])
+        run.add(Self.uuids[0], .lost)
+        #expect(run.stories.isEmpty && !run.isUnverified)
+        #expect(run.report().lines.contains { $0.hasSuffix("retried with the same key: 1 during `errors`.") })
     }
 
-    @Test func `a command that was not stalled may come again within its second, and vouches for no key`() throws {
-        send("call-0-1799054400", .brokenAfterCommit, during: .workload)
-        send("call-0-1799054402")
-        send("call-1-1799054402", isCutOff: true, during: .workload)
-        send("call-1-1799054402")
-        #expect(try cause().observation.contains("sent the same command with another key"))
+    @Test func `a replay, another payload or a command during the retries is no repeat`() {
+        run.add("auto~earlier")
+        run.add("auto~a", .lost)
+        run.add("auto~b")
+        run.add("auto~a", .lost, during: .withhold)
+        run.add("auto~earlier")
+        run.add("auto~c", payload: #"{"by":2}"#)
+        #expect(run.stories == ["1 command committed without a response during `withhold`. No like command followed."])
     }
 
-    @Test func `a command that keeps its key does not vouch for another command of the call`() throws {
-        send("call-1", to: "calls:@acme:day", .brokenAfterCommit, during: .workload)
-        send("call-1", to: "calls:@acme:day")
-        send(Self.random[0], to: "calls:@acme", .brokenAfterCommit, during: .workload)
-        send(Self.random[1], to: "calls:@acme")
-        #expect(try cause().observation.contains("sent the same command with another key"))
+    @Test func `a command without a commit is replaced, not doubled`() {
+        run.add("auto~a", .failed(.unavailable), during: .withhold)
+        run.add("auto~b")
+        #expect(run.doubled.isEmpty && !run.isUnverified && run.stories[0].contains("did not commit during `withhold`"))
     }
 
-    @Test(arguments: ["call-N-T", "T:N"])
-    func `concurrent callers are paired with their own retries`(pattern: String) {
-        func key(_ call: Int, at time: Int) -> String {
-            pattern.replacing("N", with: "\(call)").replacing("T", with: "\(1_799_054_400 + time)")
+    @Test(arguments: [nil, "auto~a"], [true, false])
+    func `the journal says what became of a command whose node died`(key: String?, hasCommitted: Bool) {
+        run.add(nil, to: "calls")
+        run.add(key, .cutOff(hasCommitted: hasCommitted), during: .kill)
+        run.add(nil)
+        #expect(run.isUnverified == hasCommitted && run.doubled.isEmpty != (hasCommitted && key != nil))
+    }
+
+    @Test func `a repeat that changes nothing is not doubled, although nobody has verified it`() {
+        run.add("auto~a", .lost)
+        run.add("auto~b", .unchanged)
+        #expect(run.doubled.isEmpty && run.isUnverified)
+    }
+
+    @Test func `a refused repeat is no bug, and neither is the next invoice`() {
+        func pay(_ invoice: Int, key: String, _ fate: ProxiedRun.Fate = .acknowledged) {
+            let payloads = ["invoice:@a:\(invoice)": #"{"by":1,"max":1}"#, "credit:@a": #"{"by":100}"#]
+            run.atomic("add", payloads, key: key, fate)
         }
-        func command(_ key: String) -> ProxiedCommand {
-            ProxiedCommand(kind: "counter", id: "a", name: "add", key: key)
+        pay(1, key: "auto~a", .lost)
+        pay(2, key: "auto~b")
+        pay(1, key: "auto~c", .refused)
+        run.add(nil, to: "views", .lost)
+        run.add(nil, to: "views")
+        #expect(run.doubled == ["views"] && run.stories.last?.hasSuffix("A like command was then refused.") == true)
+    }
+
+    @Test(arguments: [#"{"by":1,"expiresIn":60}"#, #"{"by":1,"max":5,"per":"minute"}"#])
+    func `a command with a window may count again`(payload: String) {
+        run.add("auto~a", .lost, payload: payload)
+        run.add("auto~b", payload: payload)
+        #expect(run.doubled.isEmpty && !run.isUnverified && run.stories[0].contains("no bug"))
+    }
+
+    @Test(arguments: [true, false])
+    func `a settlement is doubled unless its call has come back, and a reservation never is`(keepsKey: Bool) {
+        func attempt(_ number: Int, of call: Int, reserves: ProxiedRun.Fate = .acknowledged, settles: ProxiedRun.Fate?)
+        {
+            let payloads = ["credit": #"{"hold":"attempt~\#(call)~\#(number)","by":-\#(number)}"#]
+            run.atomic("reserve", payloads, key: "auto~\(number)", reserves)
+            if let settles { run.atomic("settle", payloads, key: "settle:\(Self.uuids[call])", settles) }
         }
+        attempt(1, of: 0, reserves: .lost, settles: nil)
+        attempt(2, of: 0, settles: .lost)
+        if keepsKey { attempt(3, of: 0, settles: nil) }
+        attempt(4, of: 1, settles: .acknowledged)
+        #expect(run.report().workload?.unanswered?.repeated.map(\.command) == (keepsKey ? [] : ["settle"]))
+        #expect(run.doubled.isEmpty == keepsKey)
+    }
+
+    @Test func `commands of one millisecond keep their order, and their number is bounded`() {
+        let ids = (0...UnansweredCommands.entriesMax).map { "c\($0)" }
         var unanswered = UnansweredCommands()
-        for call in 1...4 { unanswered.note(.init(outcome: .committed, sentAt: ""), of: command(key(call, at: 0))) }
-        for call in [3, 1, 4, 2] { unanswered.noteArrival(of: command(key(call, at: 2)), payload: nil) }
-        #expect(unanswered.entries.map(\.nextKey) == (1...4).map { key($0, at: 2) })
-    }
-
-    @Test func `a retry without a key is named`() throws {
-        send(nil, .unknownAfterCommit, during: .errors)
-        send(nil)
-        let cause = try cause()
-        #expect(cause.observation.hasPrefix("During the fault `errors`") && cause.observation.contains("without a key"))
-    }
-
-    @Test func `a command with another payload, or during the retries, is no repeat`() {
-        send(Self.random[0], .unknownAfterCommit, during: .withhold)
-        send(Self.random[1])
-        send(Self.random[0], .unknownAfterCommit, during: .withhold)
-        send(Self.random[1] + "0", by: 2)
-        #expect(proxy.record.unanswered.entries.map(\.isRepeated) == [false])
-    }
-
-    @Test(arguments: [Fault.lag, .away, .reads, .workload, .withhold])
-    func `evidence that fits no cause says so, and does not blame the last fault`(fault: Fault) throws {
-        send(Self.random[0], .unavailable, during: .errors)
-        send(Self.random[1])
-        let cause = try cause(ofTestThatFailsAfter: fault)
-        #expect(
-            cause.observation == "Unknown. The evidence fits no cause. No HTTP command seems to be lost or doubled.")
-        #expect(cause.advice == "The output of the test is below.")
-    }
-
-    @Test func `an acknowledged key that comes again after a restart is reported`() throws {
-        for key in ["call-1", "call-2", "call-2", "call-3"] { send(key) }
-        #expect(try cause().observation.hasPrefix("Unknown"))
-        proxy.noteKill()
-        for key in ["call-1", "call-2"] { send(key) }
-        #expect(
-            try cause().observation == "The key `call-1` of `add` on counter `calls` had been acknowledged, and came "
-                + "again after a restart of the server. So did 1 other key.")
-    }
-
-    @Test func `the replay in the retry of an interrupted call is reported only if nothing else is`() throws {
-        send("call-1", to: "quota")
-        send("call-1", to: "bill", .brokenBeforeCommit, during: .workload)
-        proxy.noteKill()
-        send("call-1", to: "quota")
-        #expect(try !cause().observation.contains("`quota`"))
-        send("call-1", to: "bill")
-        #expect(try cause().observation.hasPrefix("The key `call-1` of `add` on counter `quota`"))
+        for id in ids {
+            let message = HTTPMessage(startLine: "POST /v1/entities/counter/\(id)/add HTTP/1.1")
+            unanswered.note(.lost, of: ProxiedRequest(message, queries: [:]), sentAt: "", fault: nil)
+        }
+        #expect(!unanswered.isComplete && unanswered.entries.map(\.id) == ids.dropLast())
     }
 }

@@ -67,38 +67,6 @@ import Testing
         #expect((0..<4).map(ending.unansweredOutcome) == [.notCommitted, .committed, .notCommitted, nil])
     }
 
-    @Test func `the report names the commands that never got an answer`() {
-        var unanswered = UnansweredCommands()
-        func like(_ key: String) -> ProxiedCommand {
-            ProxiedCommand(kind: "counter", id: "likes", name: "add", key: key)
-        }
-        func fail(_ key: String, _ outcome: UnansweredCommands.Outcome, isReplayed: Bool = false) {
-            let sentAt = "2026-03-01T12:00:00.123Z"
-            unanswered.note(.init(outcome: outcome, isReplayed: isReplayed, sentAt: sentAt), of: like(key))
-        }
-        for key in ["a", "b", "c", "d"] { fail(key, .committed) }
-        fail("c", .notCommitted)
-        unanswered.noteAnswer(to: like("d"))
-        fail("d", .committed, isReplayed: true)
-        let lines = UnansweredReport(unanswered, folders: []).lines
-        #expect(lines[0].contains("3 `add` commands on counter `likes` committed, but the response was lost"))
-        #expect(
-            Array(lines.dropFirst()) == ["a", "b", "c, 2 attempts"].map { "  12:00:00.123Z add on `likes`, key \($0)" })
-        for number in 0..<UnansweredCommands.entriesMax { fail("\(number)", .unknown) }
-        #expect(!unanswered.isComplete && unanswered.entries.count == UnansweredCommands.entriesMax)
-        #expect(UnansweredReport.literal("$'") == "CAST(x'2427' AS TEXT)")
-    }
-
-    @Test func `unanswered commands of one millisecond keep their order`() {
-        var unanswered = UnansweredCommands()
-        let ids = (0..<20).map { "c\($0)" }
-        for id in ids {
-            let command = ProxiedCommand(kind: "counter", id: id, name: "add", key: "k")
-            unanswered.note(.init(outcome: .unknown, sentAt: "2026-03-01T12:00:00.123Z"), of: command)
-        }
-        #expect(unanswered.entries.map(\.id) == ids)
-    }
-
     @Test func `receipts are counted as a set would count them`() {
         var generator = RandomGenerator(seed: 1)
         let indexes = (0..<300).map { _ in Int64.random(in: 1...300, using: &generator) }

@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastPrimitives
 import TestSupport
 import Testing
 
@@ -37,6 +38,44 @@ import Testing
         #expect(roles("mail:ann@example.com", "mail:bob@example.org") == 1)
     }
 
+    @Test(arguments: [":", "/", "-", "_", ".", "|", " ", "#", "::"])
+    func `only the stated parts of an ID vary, with any separator`(separator: String) {
+        let varying = [
+            "17", "user17", "@acme", "ann@example.com", "0e7c51d2-beef-4cab-face-52d1c0e7c51d", "V1StGXR8_Z5jdHi6B-myT",
+            "qzkxwpvjbgfymhcu",
+        ]
+        for part in varying where separator != "." || part != "ann@example.com" {
+            for name in ["bill", "subscriptionrenewals", "monthlyActiveUsers", "Zähler"] {
+                let pattern = IDPattern.of(["api", part, name, "2027"].joined(separator: separator))
+                #expect(pattern == ["api", "…", name, "…"].joined(separator: separator))
+            }
+        }
+    }
+
+    @Test(arguments: [
+        ("LIMITER/203.0.113.7/login/5/1/minute", "LIMITER/….….….…/login/…/…/minute"),
+        ("user-17-calls-2027", "user-…-calls-…"), ("usage:@big-corp:2027-01", "usage:…:…-…"),
+        ("mail:ann_lee+x@my-host.example", "mail:…"), ("ann.lee@example.com", "…"), ("calls:@acme/day", "calls:…/day"),
+        ("cus_NffrFeUfNV2Hib", "cus_…"), ("token:-x7KfQ_aB3dE9gh==:day", "token:…:day"), ("Order1234567/a", "…/a"),
+    ])
+    func `real IDs keep their names`(id: String, pattern: String) { #expect(IDPattern.of(id) == pattern) }
+
+    /// Hexadecimal, Base64 for URLs, Base64, the IDs of Stripe and Firebase, ULIDs, and letters alone.
+    @Test(arguments: [
+        ("a-f0-9", 8), ("a-zA-Z0-9_-", 22), ("a-zA-Z0-9+/", 24), ("a-zA-Z0-9", 14), ("a-zA-Z0-9", 20), ("A-Z0-9", 26),
+        ("a-z", 20), ("a-zA-Z", 16),
+    ])
+    func `random IDs do not use up the roles`(characters: String, length: Int) throws {
+        let allowed = try Regex("[\(characters)]")
+        let alphabet = (33..<127).map { String(Unicode.Scalar(UInt8($0))) }.filter { $0.contains(allowed) }
+        var generator = RandomGenerator(seed: 1)
+        let patterns = (0..<300).map { _ in
+            IDPattern.of("user/\((0..<length).map { _ in alphabet.randomElement(using: &generator)! }.joined())/views")
+        }
+        #expect(Set(patterns).count < RoleCoverage.struckMax / 2)
+        #expect(patterns.allSatisfy { $0.hasPrefix("user/") && $0.hasSuffix("/views") })
+    }
+
     @Test func `the retry of a part of a batch keeps the batch's role`() {
         var gate = CommandGate()
         let batch = gate.arrive([0: add("k", to: "day"), 1: add("k", to: "month")], at: .zero, delay: .zero)
@@ -66,7 +105,7 @@ import Testing
         #expect(report.passed && report.partlyWithheld == ["add on counter `likes`"])
         #expect(
             report.lines.last == "passed: test and journals; not tested: workload for add on counter `views`; "
-                + "not tested: withhold (504 after a commit) for add on counter `likes`")
+                + "not tested: withhold (unknown-after-commit) for add on counter `likes`")
         let rows = try #require(JSONValue.parse(JSON.encode(report))["roles"]?["all"]?.array)
         #expect(rows.map { $0["missed"]?["workload"]?.array?.count } == [nil, 3, nil])
         let page = ReportPage(report).html

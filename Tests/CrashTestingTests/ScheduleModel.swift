@@ -125,7 +125,7 @@ struct ScheduleModel {
             if isRestart { schedule.noteRestart(hasDied: true, at: now) } else { schedule.noteRestored(at: now) }
         }
         while task == nil {
-            switch schedule.next(at: now, doubled: { [] }) {
+            switch schedule.next(at: now) {
             case .wait, .watchActivity: return true
             case .finish: return false
             case .begin(let step): begin(step)

@@ -59,6 +59,11 @@ import Testing
         }
     }
 
+    @Test func `a role that doubles its commands still meets withhold`() {
+        let model = run(Model.Setup(callers: [suite(calls: 20, bug: .noKey, in: "views")]), seed: 1, isCorrect: false)
+        #expect(model.wrongIDs == ["views"] && model.seen["views"]?[.withhold]?.count == 3)
+    }
+
     @Test(arguments: 1...16)
     func `a single call of a new route cannot outrun the kills and errors`(callsBefore: Int) {
         let first = Array(repeating: [Model.Command(id: "bill")], count: callsBefore)

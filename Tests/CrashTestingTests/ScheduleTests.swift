@@ -5,14 +5,14 @@ import Testing
 
 /// Single decisions of the schedule that `ScheduleModel` has no callers for.
 @Suite(.queued) struct ScheduleTests {
-    private func schedule(_ faults: [Fault], areNamed: Bool = true) -> TestSchedule {
+    private func schedule(_ faults: [Fault]) -> TestSchedule {
         var settings = CrashTestSettings(seed: 1, folder: "")
         settings.faults = faults
         settings.duration = .seconds(600)
         settings.workload = WorkloadSettings(command: "true")
         settings.workload?.isTest = true
         settings.workload?.server = "true"
-        settings.workload?.requiresAllFaults = areNamed
+        settings.workload?.requiresAllFaults = true
         return TestSchedule(settings, impossible: [], at: .zero)
     }
 
@@ -33,12 +33,12 @@ import Testing
     private func send(_ requests: [ProxiedRequest], to schedule: inout TestSchedule, at second: Int) -> [AnswerFault?] {
         let now = Duration.seconds(second)
         let tickets = requests.compactMap { schedule.noteArrival(of: $0, at: now) }
-        if case .begin = schedule.next(at: now, doubled: { [] }) { schedule.noteInForce(at: now) }
+        if case .begin = schedule.next(at: now) { schedule.noteInForce(at: now) }
         let given = tickets.map { schedule.faults(for: $0)?.values.first }
         for (ticket, fault) in zip(tickets, given) {
             schedule.noteEnd(of: ticket, acknowledged: fault == nil ? [0] : [], isFailed: fault != nil, at: now)
         }
-        for _ in 0..<2 { _ = schedule.next(at: now, doubled: { [] }) }
+        for _ in 0..<2 { _ = schedule.next(at: now) }
         return given
     }
 
@@ -61,21 +61,12 @@ import Testing
         var schedule = schedule([.errors])
         let own = request("entities/counter/a/add", key: "k", isOfServer: false)
         #expect(send([own], to: &schedule, at: 0) == [])
-        #expect(schedule.next(at: .seconds(5), doubled: { [] }) == .watchActivity)
+        #expect(schedule.next(at: .seconds(5)) == .watchActivity)
         schedule.noteActivity()
-        _ = schedule.next(at: .seconds(5), doubled: { [] })
+        _ = schedule.next(at: .seconds(5))
         #expect(send([own], to: &schedule, at: 5) == [.unavailable])
         _ = send([request("entities/counter/b/add", key: "k")], to: &schedule, at: 6)
         #expect(send([own], to: &schedule, at: 7) == [] && schedule.roles.entries.map(\.role.id) == ["b"])
-    }
-
-    @Test(arguments: [true, false])
-    func `withhold is put off for a role whose commands are doubled, unless it is named`(isNamed: Bool) {
-        var schedule = schedule([.withhold], areNamed: isNamed)
-        _ = schedule.noteArrival(of: request("entities/counter/a/add", key: "second"), at: .zero)
-        let step = schedule.next(at: .zero) { [ProxiedCommand(kind: "counter", id: "a", name: "add", key: "first")] }
-        #expect((step != .wait) == isNamed)
-        #expect(schedule.roles.entries.map(\.obstacles) == [isNamed ? [:] : [.withhold: .doubled]])
     }
 
     @Test func `a read that was repeated fails for longer than clients retry, and a single one does not`() {
@@ -85,7 +76,7 @@ import Testing
         reads.failRepeated(true)
         #expect(fails("price", at: 10) && fails("price", at: 44) && !fails("price", at: 45))
         #expect((0..<5).allSatisfy { _ in !fails("result", at: 20) })
-        reads.failEachOnce(true)
+        reads.failEachOnce(forTurns: 1)
         #expect(fails("result", at: 50) && !fails("result", at: 50))
     }
 }

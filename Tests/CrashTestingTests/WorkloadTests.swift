@@ -37,6 +37,26 @@ import Testing
         #expect(try JournalScan(folder: folder).lastCommandPosition(withEffect: true) == Int64(count))
     }
 
+    @Test func `a change is a caller's command with an amount`() throws {
+        let folder = NSTemporaryDirectory() + "/holdfast-workload-\(UUID().uuidString.prefix(8))"
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var calls = [1, 2, 3, 4].map { CounterCall(entity: 0, caller: 0, number: $0, by: 1, from: 0, to: 1) }
+        for position in calls.indices { calls[position].index = numericCast(position + 1) }
+        var journal = try FakeJournal(folder)
+        let names = RequestNames(sessions: [nil])
+        try journal.write(calls, names)
+        try journal.execute(
+            """
+            UPDATE journal SET events = '[{"incremented":{"by":0}}]' WHERE log_index = 2;
+            UPDATE journal SET request_key = NULL WHERE log_index > 2;
+            UPDATE journal SET session_client = 1, session_opened = \(SessionRequest.channelEpoch), request_number = 1
+            WHERE log_index = 4
+            """)
+        let scan = try JournalScan(folder: folder)
+        #expect(try scan.changes(of: [["counter", names.entity(0)]]).map(\.index) == [1])
+        #expect(try scan.changes(of: [["ledger", names.entity(0)]]).isEmpty)
+    }
+
     @Test(arguments: [(1, 3, 0), (1, 2, 1), (2, 3, 1)])
     func `a receipt must be in the journal, with its term`(index: Int, term: Int, findings: Int) throws {
         let folder = NSTemporaryDirectory() + "/holdfast-workload-\(UUID().uuidString.prefix(8))"

@@ -64,7 +64,7 @@ def test_a_window_ends_when_the_storage_says(url: str) -> None:
 @pytest.mark.holdfast(arguments=["--shards", "1"])
 def test_a_hit_counts_once_when_its_response_or_a_node_is_lost(holdfast_cluster: LocalCluster) -> None:
     ours = storage(*holdfast_cluster.proxy.urls, timeout=60)
-    holdfast_cluster.proxy.drop_next_answer()
+    holdfast_cluster.proxy.fail_next_command("broken-after-commit")
     assert ours.incr("LIMITER/a", 3600) == 1 and holdfast_cluster.proxy.failures == 1
     with ThreadPoolExecutor(4) as threads:
         counts = threads.map(lambda _: ours.incr("LIMITER/a", 3600), range(100))

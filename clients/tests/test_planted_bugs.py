@@ -3,7 +3,6 @@
 import itertools
 import json
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -32,14 +31,9 @@ BUGS = {
     "AcknowledgesFirst": "count",
     "FailsOpen": "count",
 }
-REPEATED = r"The server was killed after .* `{id}` had committed\. It then sent the same commands? with (an)?other key"
-# The bugs of routes.py, and how the likely cause of each must begin.
-SUITE_BUGS = {
-    "no-key": REPEATED,
-    "time-in-key": REPEATED,
-    "responds-first": r"The server was killed before .* `{id}` had committed\. It never sent",
-    "ignores-error": r"During the fault `withhold`, .* `{id}` failed without a commit\. .* never sent",
-}
+# The bugs of routes.py that count a call twice, and the fault during which each other one loses a command.
+DOUBLING = ["no-key", "time-in-key"]
+LOSING = {"responds-first": "workload", "ignores-error": "withhold"}
 # The last command of each route.
 PLANTED_IN = ["views", "likes", "revenue"]
 IS_LONG = os.environ.get("HOLDFAST_LONG") == "1"
@@ -74,7 +68,8 @@ def bugs_found(shell: Shell, seed: int) -> list[str]:
 
     unanswered = report["workload"]["unanswered"]
     suspects = {command["id"] for command in unanswered["commands"]}
-    assert "RetryWithoutKey" in suspects and not suspects & {*CORRECT}, unanswered
+    assert not suspects & {*CORRECT}, unanswered
+    assert any(command["isDoubled"] for command in unanswered["commands"] if command["id"] == "RetryWithoutKey")
     assert subprocess.check_output(["sh", "-c", unanswered["query"]], cwd=shell.folder / f"{CORRECT[0]}-{seed}")
     return [bug for bug, complaint in BUGS.items() if complaint in complaints.get(bug, [])]
 
@@ -89,10 +84,15 @@ def suite(shell: Shell, seed: int, bug: str = "none", id: str = "none") -> Any:
 
 
 def is_found(report: Any, bug: str, id: str) -> bool:
-    """Whether the check has failed for that counter alone, and the likely cause begins with that bug."""
+    """Whether the check has failed for that counter alone, and the report shows that bug and no other."""
     if report["failed"] != ["check"] or json.loads(report["workload"]["check"]["output"][-1]).keys() != {id}:
         return False
-    return bool(re.match(SUITE_BUGS[bug].format(id=id), report["likelyCause"]["observation"]))
+    commands = report["workload"]["unanswered"]["commands"]
+    cause = report["likelyCause"]["observation"]
+    if bug in DOUBLING:
+        return bool(cause.startswith(f"Doubled: add on counter `{id}`. "))
+    lost = {(command["id"], command["fault"]) for command in commands if command["outcome"] == "notCommitted"}
+    return (id, LOSING[bug]) in lost and {command["id"] for command in commands} == {id} and "Doubled" not in cause
 
 
 def untested(report: Any) -> list[str]:
@@ -113,7 +113,7 @@ def test_planted_bugs_are_found_and_correct_services_pass(shell: Shell) -> None:
         correct = [threads.submit(suite, shell, seed) for seed in seeds(10)]
         planted = {
             (seed, bug, id): threads.submit(suite, shell, seed, bug, id)
-            for seed, bug, id in itertools.product(seeds(3), SUITE_BUGS, PLANTED_IN)
+            for seed, bug, id in itertools.product(seeds(3), [*DOUBLING, *LOSING], PLANTED_IN)
         }
 
     found = Counter(bug for run in shops for bug in run.result())

@@ -22,7 +22,7 @@ def check(example: str, *command: str) -> None:
 
 @pytest.mark.holdfast(arguments=["--shards", "1"])
 def test_programs(holdfast_node: LocalNode) -> None:
-    blocking, asynchronous, _ = examples("python")
+    blocking, asynchronous, *_ = examples("python")
     [typescript] = examples("typescript")
     python = (blocking + asynchronous).replace("http://127.0.0.1:7480", holdfast_node.url)
     check(python, sys.executable, "-c", python)
@@ -31,8 +31,10 @@ def test_programs(holdfast_node: LocalNode) -> None:
 
 
 @pytest.mark.holdfast(arguments=["--shards", "1"])
-def test_the_test(holdfast_cluster: object) -> None:
-    exec(examples("python")[-1] + "test_a_silent_node_loses_nothing(cluster)", {"cluster": holdfast_cluster})
+@pytest.mark.parametrize("position", [0, 1])
+def test_the_tests(holdfast_cluster: object, position: int) -> None:
+    tests = "".join(examples("python")[2:])
+    exec(tests + re.findall(r"def (test_\w+)", tests)[position] + "(cluster)", {"cluster": holdfast_cluster})
 
 
 def test_the_printed_client_needs_no_package(pytestconfig: pytest.Config) -> None:

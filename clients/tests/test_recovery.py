@@ -13,17 +13,19 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+import aimed
 import pytest
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
-SERVICE, CORRECTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-CALLS, CHECK, CRASH_TEST = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+CALLS, CHECK, CRASH_TEST, *_ = aimed.blocks(PAGE, "sh")
 ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
 ONE_NODE = "holdfast crash-test --nodes 1 --setting shards=1 --pace 10 --seed 1"
+CONTROL = 'c() { curl -sS -X POST "$HOLDFAST_CONTROL/$1"; }'
 POST = "curl -sf -m 2 -H content-type:application/json"
 FIRST_URL, LAST_URL = "${HOLDFAST_URLS%%,*}", "${HOLDFAST_URLS##*,}"
 ADD = f"{POST} {LAST_URL}/v1/entities/counter/a/add -d @one.json"
+ADD_WITHOUT_WINDOW = ADD.replace("one.json", "plain.json")
 
 
 def eventually(condition: Callable[[], object]) -> bool:
@@ -35,7 +37,8 @@ def eventually(condition: Callable[[], object]) -> bool:
 
 @pytest.fixture(autouse=True)
 def payload(shell: Shell) -> None:
-    (shell.folder / "one.json").write_text('{"by": 1}')
+    """Most tests here send no keys, so only the window keeps their runs from failing as unverified."""
+    (shell.folder / "one.json").write_text('{"by": 1, "expiresIn": 3600}')
 
 
 def until_after(fault: str) -> str:
@@ -52,7 +55,7 @@ def after_fixture(request: str) -> str:
 
 
 # Each kill and each error has a line of progress, and these are the last ones that a role must meet.
-ALL_KILLS, ALL_ERRORS = "workload, after a response", "errors, broken after a commit"
+ALL_KILLS, ALL_ERRORS = "workload, after a response", "errors, broken-after-commit"
 READ = f"{POST} {LAST_URL}/v1/entities/counter/a"
 REFUSED = ADD.replace("-sf", "-s").replace("one.json", "refused.json") + " | grep refused"
 MALFORMED = ADD.replace("-sf", "-s").replace("one.json", "malformed.json") + " | grep malformed"
@@ -84,9 +87,6 @@ for count in range(1, 31):
 
 @pytest.mark.xdist_group("services")
 def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -> None:
-    corrected, count = re.subn(r" +return client\.counter.*\n", CORRECTION, SERVICE)
-    assert count == 1
-
     def run(name: str, service: str) -> Any:
         (shell.folder / name).mkdir()
         own = Shell(shell.folder / name, str(shell.folder / "holdfast"))
@@ -98,17 +98,79 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
         return own.run(CRASH_TEST.strip() + " --seed 1 --setting shards=1")
 
     with ThreadPoolExecutor(2) as threads:
-        wrong, right = threads.map(run, ["wrong", "right"], [SERVICE, corrected])
+        wrong, right = threads.map(run, ["wrong", "right"], [aimed.service(PAGE, False), aimed.service(PAGE, True)])
     assert wrong["failed"] == ["check"], wrong
     assert int(wrong["workload"]["check"]["output"][-1].split()[1]) > 30, wrong
     quoted = " ".join(re.findall(r"^> (.*)", PAGE, re.MULTILINE))
     assert re.sub(r"`(.*?)`", r"<code>\1</code>", quoted) in (shell.folder / "wrong/recovery.html").read_text(), wrong
-    assert {"kill", "workload", "killall", "errors", "withhold"} <= right["faults"].keys(), right
+    for report in wrong, right:
+        assert {"kill", "workload", "killall", "errors", "withhold"} <= report["faults"].keys(), report
     assert right["passed"] and right["workload"]["receipts"] == 30, right
     page = (shell.folder / "right/recovery.html").read_text()
     assert page.count('<rect class="fault') >= sum(right["faults"].values()) > 1
     assert not re.search(r"https?:|<script|src=|href=|`", page)
     assert "<td>add on counter <code>calls:…</code></td>" + 3 * "<td>tested</td>" in page
+
+
+# tools/system/go-and-java runs it in Go.
+@pytest.mark.parametrize("language", ["sh", "js"])
+@pytest.mark.parametrize("has_key", [False, True])
+def test_the_aimed_test_of_the_guide_needs_the_key(shell: Shell, language: str, has_key: bool) -> None:
+    aimed.run(PAGE, str(shell.folder / "holdfast"), language, has_key)
+
+
+@pytest.mark.parametrize(
+    ("test", "reason"),
+    [
+        (ADD, "asked for no fault"),
+        (
+            f'c "next-command?fault=unavailable&id=b"; {ADD}; c heal; {ADD.replace("/a/", "/b/")}',
+            "on `b` met no command",
+        ),
+        (f"{ADD}; c pause?all; c kill?node=2", "`/kill?node=2` was rejected: node must be a number from 1 to 1"),
+        (f"{ADD}; c kill?leader-of=countr/a", "there are counter, ledger"),
+    ],
+)
+def test_a_manual_run_fails_without_its_faults(shell: Shell, test: str, reason: str) -> None:
+    report = shell.run(f"{ONE_NODE} --faults manual --test '{CONTROL}; {test}'")
+    assert report["failed"] == ["coverage"] and reason in report["missed"]["reason"], report
+
+
+def test_a_manual_run_strikes_leaders_and_server_and_ends_while_they_are_paused(shell: Shell) -> None:
+    (shell.folder / "aim.sh").write_text(f"""set -e; {CONTROL}
+        term() {{ holdfast counter increment a --json; }}
+        ticks() {{ before=$(wc -l <ticks); sleep 0.5; [ "$(wc -l <ticks)" -gt "$before" ]; }}
+        term >terms; c pause?leader-of=counter/a; term >>terms; c heal; term >>terms
+        c "next-command?fault=unknown-after-commit&kill=leader"; {ADD} -m 600 || term >>terms
+        c kill?all; c heal; until ticks; do :; done
+        c pause?server; if ticks; then exit 1; fi; c pause?node=2""")
+    server = f"{READ}; while :; do echo >>ticks; sleep 0.1; done"
+    options = f"--faults manual --setting shards=3 --serve '{server}' --test 'sh aim.sh'"
+    report = shell.run(f"holdfast crash-test {options} --check 'test $(holdfast counter get a) = 5'")
+    assert report["passed"], report
+    assert report["faults"] == {"pause": 3, "unknown-after-commit": 1, "kill": 1, "killall": 1}, report
+    terms = [json.loads(line)["receipt"]["term"] for line in (shell.folder / "terms").read_text().splitlines()]
+    assert terms[0] < terms[1] <= terms[2] < terms[3]
+    assert eventually(lambda: not shell.leftovers())
+
+
+@pytest.mark.parametrize(
+    ("add", "check", "failed"),
+    [
+        (ADD_WITHOUT_WINDOW, "", ["unverified"]),
+        (ADD_WITHOUT_WINDOW, "--check true", []),
+        (ADD, "", []),
+        (f"{ADD_WITHOUT_WINDOW} -H Idempotency-Key:$n", "", []),
+    ],
+    ids=["no key", "check", "window", "key"],
+)
+def test_a_repeat_that_nobody_has_judged_fails_the_run(shell: Shell, add: str, check: str, failed: list[str]) -> None:
+    (shell.folder / "plain.json").write_text('{"by": 1}')
+    test = f"for n in $(seq 6); do until {add} -m 600; do sleep 0.1; done; done"
+    report = shell.run(f"{ONE_NODE} --faults errors --test '{test}' {check} --folder run")
+    assert report["failed"] == failed, report
+    page = (shell.folder / "run/report.html").read_text()
+    assert ("Add a --check" in page) == ("Doubled: add on counter <code>a</code>" in page) == bool(failed)
 
 
 @pytest.mark.parametrize(
@@ -212,13 +274,12 @@ def test_a_later_route_is_killed_too_and_named_for_what_it_has_missed(shell: She
     )
 
 
-def test_a_retry_with_another_payload_is_named_as_the_cause(shell: Shell) -> None:
+def test_a_retry_with_another_payload_is_listed_as_rejected(shell: Shell) -> None:
     (shell.folder / "two.json").write_text('{"by": 2}')
     add = f"{ADD} -m 600 -H Idempotency-Key:k"
     report = shell.run(f"{ONE_NODE} --faults reader --test '{add}; {add.replace('one.json', 'two.json')}'")
     [rejected] = report["workload"]["rejected"]
     assert (rejected["code"], rejected["count"], rejected["example"]["key"]) == ("request-id-conflict", 1, "k")
-    assert "409 request-id-conflict" in report["likelyCause"]["observation"]
 
 
 def test_atomic_requests_need_no_setting_and_fail_as_a_whole(shell: Shell) -> None:
@@ -247,7 +308,7 @@ def test_a_fault_outlasts_a_test_whose_server_has_work_left(shell: Shell) -> Non
     assert report["seconds"] >= 35, report
     # Its one caller got only the first response.
     assert report["failed"] == ["coverage"], report
-    assert report["missed"]["faults"] == ["withhold (504 after a commit, 504 without a commit)"]
+    assert report["missed"]["faults"] == ["withhold (unknown-after-commit, unknown-before-commit)"]
 
 
 def test_a_fault_waits_for_a_test_that_is_silent_after_its_first_command(shell: Shell) -> None:
@@ -268,7 +329,7 @@ def test_a_server_that_waits_for_each_answer_is_also_killed_before_a_commit(shel
     test = until_after(ALL_KILLS).replace(ADD, "true")
     report = shell.run(f"{ONE_NODE} --faults workload --serve 'while :; do {job}; done' --test '{test}' 2>progress.log")
     # The test may end before the second kill after a commit.
-    expected = [{"broken after a commit": count, "broken without a commit": 1} for count in (1, 2)]
+    expected = [{"broken-after-commit": count, "broken-before-commit": 1} for count in (1, 2)]
     assert report["workload"]["failedOnPurpose"] in expected, report
 
 

@@ -29,7 +29,15 @@ struct CrashTestCommand: AsyncParsableCommand {
             afterwards. All three commands get the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, \
             separated by commas. The exit code is 1 if one of these commands fails, if the journals fail their \
             checks, if the cluster received no command, if the server sent no request, if no fault was injected, or \
-            if a fault that you named never occurred. It is 69 if the crash test itself fails.
+            if a fault that you named never occurred. Without --check, it is also 1 if a call may have counted \
+            twice. It is 69 if the crash test itself fails.
+
+            With --faults manual, your test chooses its faults, by POST requests to the address in \
+            HOLDFAST_CONTROL:
+              /next-command?fault=FAULT[&command=NAME][&id=ID][&retries=true][&kill=server|leader|all]
+              /kill?TARGET, /pause?TARGET, /heal
+            A FAULT is unavailable, unknown-before-commit, unknown-after-commit, broken-before-commit or \
+            broken-after-commit. A TARGET is node=NUMBER, all, server or leader-of=KIND/ID.
 
             Use --run for a load generator that does not exit by itself. It is stopped after the faults, and its \
             exit code is then ignored.
@@ -85,9 +93,9 @@ struct CrashTestCommand: AsyncParsableCommand {
             """
             The faults to inject, separated by commas. The default is `kill,killall`, to which --run adds \
             `pause,answers`. With --test, the default is `kill,killall,errors,withhold,doubt,lag,reads,away`, in \
-            which --serve replaces `doubt` by `workload`.
+            which --serve replaces `doubt` by `workload`. With `manual`, the test chooses its own faults.
             """,
-            valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
+            valueName: "kill,killall,pause,…|all|manual"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
 
     private var faults: [Fault] {
@@ -140,7 +148,13 @@ struct CrashTestCommand: AsyncParsableCommand {
             valueName: "key=value"))
     var nodeSettings: [String] = []
 
-    @Option(help: ArgumentHelp("Write an HTML report with a timeline of the run to this file.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp(
+            """
+            Write the full report, with a timeline of the run, to this HTML file. With --test or --run, the default \
+            is report.html in the run's directory, if that is kept.
+            """,
+            valueName: "file"))
     var report: String?
 
     @Option(
@@ -229,6 +243,9 @@ struct CrashTestCommand: AsyncParsableCommand {
                 throw ValidationError("the fault \(fault) needs --test.")
             }
             return
+        }
+        guard !faults.contains(.manual) || faults.count == 1 else {
+            throw ValidationError("with --faults manual, the test chooses all faults; name no other.")
         }
         guard load == nil else { throw ValidationError("give either --test or --run; a server goes into --serve.") }
         guard grace == nil else { throw ValidationError("--grace needs --run; the time limit of --test is --seconds.") }
@@ -370,8 +387,9 @@ struct CrashTestCommand: AsyncParsableCommand {
             if command == nil { counters.writeHistory(in: path) }
             result.folder = path
         }
+        result.page = report ?? (command == nil ? nil : result.folder.map { $0 + "/report.html" })
         output.show(result, lines: result.lines)
-        if let report { try write(ReportPage(result).html, to: report) }
+        if let page = result.page { try write(ReportPage(result).html, to: page) }
         guard !result.passed else { return }
         let details = "seed \(settings.seed), everything is in \(path)"
         guard command != nil else {

@@ -38,6 +38,10 @@ package struct ShellJob: Sendable {
         _ = await waitUntil(within: .seconds(10), every: .milliseconds(10)) { !signal(SIGKILL) }
     }
 
+    /// Suspends all processes; their sockets stay open.
+    package func pause() { _ = signal(SIGSTOP) }
+    package func resume() { _ = signal(SIGCONT) }
+
     /// Sends SIGTERM to all processes, and kills those that are left after `patience`.
     /// - Returns: false if there were any.
     package func stop(patience: Duration) async -> Bool {

@@ -51,6 +51,7 @@ package struct CrashTestSettings: Sendable {
     func limit(promised: Duration) -> Duration { minimum == nil && !isTest ? promised : timeout }
 
     var isTest: Bool { workload?.isTest ?? false }
+    var isManual: Bool { faults == [.manual] }
 
     /// The most nodes that may be down at a time, so that the others still serve. One or two nodes cannot serve then
     /// anyway.
@@ -198,7 +199,8 @@ package final class CrashTest: Sendable {
     private func run(_ load: inout some CrashLoad) async -> CrashTestReport {
         let minimum = settings.minimum.map { " and at least \(counted($0.faults, "fault"))" } ?? ""
         let course = settings.isTest ? "faults until the test ends, which it must within" : "load and faults for"
-        progress("\(course) \(settings.duration)\(minimum), seed \(settings.seed)")
+        let plan = "\(course) \(settings.duration)\(minimum), seed \(settings.seed)"
+        progress(settings.isManual ? "running the test, which chooses its faults" : plan)
         async let faults = causeFaults()
         await load.runCallers(in: self)
         var report = await faults

@@ -41,6 +41,15 @@ struct JournalScan {
         var record: EntryRecord?
     }
 
+    /// A committed command that has changed the balance of a counter or a ledger.
+    struct Change {
+        var kind: String
+        var entity: String
+        var shard: String
+        var index: Int64
+        var key: String?
+    }
+
     init(folder: String) throws(ChildError) {
         file = try SQLiteFile(folder: folder)
         try file.run("BEGIN")
@@ -89,6 +98,27 @@ struct JournalScan {
             """
         ) { position = $0.integer(0) }
         return position
+    }
+
+    /// Without the changes that timers and other entities have caused.
+    /// - Parameter entities: the kind and ID of each.
+    func changes(of entities: Set<[String]>) throws(ChildError) -> [Change] {
+        guard !entities.isEmpty else { return [] }
+        var changes: [Change] = []
+        try file.run(
+            """
+            SELECT e.kind, e.entity, e.shard, e."index", j.request_key
+            FROM events AS e CROSS JOIN journal AS j ON j.position = e.position
+            WHERE json_extract(e.data, '$.by') <> 0 AND e.request_id IS NOT NULL
+              AND j.session_opened IS NOT \(SessionRequest.channelEpoch)
+            """
+        ) { row in
+            let change = Change(
+                kind: row.text(0), entity: row.text(1), shard: row.text(2), index: row.integer(3),
+                key: row.isNull(4) ? nil : row.text(4))
+            if entities.contains([change.kind, change.entity]) { changes.append(change) }
+        }
+        return changes
     }
 
     /// How many events of counters the `events` view shows.

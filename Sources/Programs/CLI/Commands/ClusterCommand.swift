@@ -64,11 +64,25 @@ struct ClusterShards: AsyncParsableCommand, ShowingCommand {
             listed as the shard `directory`; nodes in parentheses are its non-voting replicas.
             """)
 
+    @Option(
+        name: .customLong("of"),
+        help: ArgumentHelp("List only the shard of this entity, as in counter/alice.", valueName: "kind/id"))
+    var entity: String?
+
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let report = ClusterOverview(try await cluster.withCluster { try await $0.status(timeout: cluster.limit) })
+        let parts = entity?.split(separator: "/", maxSplits: 1).map(String.init)
+        guard parts?.count ?? 2 == 2 else { throw ValidationError("--of needs KIND/ID, as in counter/alice.") }
+        let report = try await cluster.withCluster { access in
+            var report = ClusterOverview(try await access.status(timeout: cluster.limit))
+            guard let parts else { return report }
+            let number = try await access.questions(about: parts[0], timeout: cluster.limit).shard(
+                of: EntityID(parts[1]))
+            report.shards.removeAll { $0.shard != "\(parts[0])/\(number)" }
+            return report
+        }
         output.show(report.shards, table: report.shardTable)
     }
 }

@@ -302,6 +302,7 @@ extension Setting {
         ("HOLDFAST_CONFIG", "The configuration file of a node, if --config is not given."),
         ("HOLDFAST_CONNECT", "The nodes that commands connect to, if --connect is not given."),
         ("HOLDFAST_URLS", "The nodes' HTTP addresses, which `crash-test` sets for the commands that it runs."),
+        ("HOLDFAST_CONTROL", "The address at which a test asks `crash-test --faults manual` for its faults."),
         ("HOLDFAST_HISTORY", "The file in which `shell` keeps its history. An empty value disables the file."),
         ("NO_COLOR", "Turns colours off if set."),
     ]

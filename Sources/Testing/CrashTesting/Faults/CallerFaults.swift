@@ -19,7 +19,7 @@ extension Nemesis {
         let proxy = fleet.proxy
         guard await workload.kill() else { return false }
         // Before the end of a stall, which closes the stalled connections.
-        let hasClosed = await waitUntil(within: TestSchedule.patience) { proxy?.isWorkloadConnected != true }
+        let hasClosed = await proxy?.waitForWorkloadToDisconnect() ?? true
         let signsOfLife = proxy?.workloadSignsOfLife
         proxy?.noteKill()
         try await Task.sleep(for: .milliseconds(step.down))
@@ -41,11 +41,12 @@ extension Nemesis {
         fleet.relay?.change { $0.blocked = Set(flows) }
     }
 
-    /// Ends all faults of nodes that do not end by a restart.
+    /// Ends all faults that do not end by a restart.
     func heal() async {
         fleet.relay?.heal()
         for position in 0..<fleet.count { await fleet.resume(position) }
-        for position in report.records.indices.suffix(1) {
+        await test.workload?.pauseServer(false)
+        for position in report.records.indices {
             report.records[position].endedAt = min(report.records[position].endedAt, test.now)
         }
     }

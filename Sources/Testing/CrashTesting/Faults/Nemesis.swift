@@ -37,7 +37,9 @@ final class Nemesis {
     func run() async -> CrashTestReport {
         let begin = test.now
         do {
-            if let workload = test.workload, settings.isTest {
+            if let workload = test.workload, let proxy = fleet.proxy, let port = fleet.controlPort {
+                try await ManualFaults(self, workload, proxy).run(on: port)
+            } else if let workload = test.workload, settings.isTest {
                 try await followTest(workload)
             } else {
                 report.notes = Fault.allCases.filter(settings.faults.contains).compactMap(skipNote)
@@ -48,7 +50,7 @@ final class Nemesis {
         }
         await heal()
         report.seconds = Double(test.now - begin) / 1e9
-        for record in report.records { report.faults[record.fault.rawValue, default: 0] += 1 }
+        for record in report.records { report.faults[record.name, default: 0] += 1 }
         let missed = settings.faults.filter { report.faults[$0.rawValue] == nil && skipNote($0) == nil }
         if settings.workload != nil, !settings.isTest, !missed.isEmpty {
             let names = Set(missed.map(\.rawValue)).sorted().joined(separator: ", ")
@@ -177,7 +179,8 @@ final class Nemesis {
         case .answers: try await dropAnswers(step)
         case .workload:
             if let workload = test.workload { record.hasHappened = try await killAndStart(workload, step) }
-        case .errors, .doubt, .withhold, .lag, .away, .reads: throw ChildError("the fault \(step.fault) needs --test")
+        case .errors, .doubt, .withhold, .lag, .away, .reads, .manual:
+            throw ChildError("the fault \(step.fault) needs --test")
         }
     }
 

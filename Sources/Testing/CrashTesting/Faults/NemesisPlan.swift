@@ -57,6 +57,8 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     case reads
     /// Some HTTP commands commit, and get 504 through all their retries, but not for as long as clients try by default.
     case doubt
+    /// The test asks for its own faults, and no plan is drawn.
+    case manual
 
     /// The defaults of `--test`, in their order. A correct service survives each. `away` is last, because it lets a
     /// short test run to its end.
@@ -68,7 +70,7 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     }
 
     /// Whether only `--test` has it.
-    package var needsTest: Bool { [.doubt, .errors, .withhold, .lag, .away, .reads].contains(self) }
+    package var needsTest: Bool { [.doubt, .errors, .withhold, .lag, .away, .reads, .manual].contains(self) }
 
     var needsHTTPCommands: Bool { [.answers, .doubt, .errors, .withhold].contains(self) }
 
@@ -146,7 +148,7 @@ struct NemesisPlan: Sendable {
             case .clock, .upgrade: Int.random(in: 1...settings.nodes, using: &generator)
             case .full: Int.random(in: 0..<3, using: &generator) == 0 ? settings.nodes : 1
             case .killall, .delay, .answers, .doubt, .errors, .withhold, .reads: settings.nodes
-            case .workload: 0
+            case .workload, .manual: 0
             }
         let victims = Array(Array(0..<settings.nodes).shuffled(using: &generator).prefix(count))
         let isKill = fault == .kill || fault == .killall
@@ -194,7 +196,7 @@ struct NemesisPlan: Sendable {
         // Callers need some of it to find the new owners.
         case .lag: 5_000...5_000
         // The schedule decides when they end.
-        case .errors, .doubt, .withhold, .reads: 0...0
+        case .errors, .doubt, .withhold, .reads, .manual: 0...0
         // So much longer than `withhold` that a limit on waiting can tell them apart.
         case .away: 60_000...60_000
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200

@@ -23,6 +23,8 @@ actor Fleet {
     nonisolated let serverAddresses: [String]
     /// Listens on those ports, if the run has a workload or drops answers.
     nonisolated let proxy: HTTPProxy?
+    /// For a test that chooses its own faults.
+    nonisolated let controlPort: Int?
     /// Connects the nodes, if the run has network faults.
     nonisolated let relay: Relay?
     /// The nodes' network namespaces, if the run loses packets and this user can create them.
@@ -81,6 +83,7 @@ actor Fleet {
         self.serverPorts = serverPorts
         let nativePorts = serverPorts.isEmpty ? [] : try portSource.pick(settings.nodes)
         serverAddresses = nativePorts.map { "127.0.0.1:\($0)" }
+        controlPort = settings.isManual ? try portSource.pick(1)[0] : nil
         proxy = try proxyPorts.map {
             try HTTPProxy(
                 targets: httpPorts, ports: $0, serverPorts: serverPorts,

@@ -1,10 +1,11 @@
-/// What the proxy does to one attempt of a command. The raw value is for the report.
+/// What the proxy does to one attempt of a command. The report, the control address and the pytest fixtures all use the
+/// raw values.
 enum AnswerFault: String, CaseIterable, Sendable {
-    case unavailable = "503"
-    case unknownBeforeCommit = "504 without a commit"
-    case unknownAfterCommit = "504 after a commit"
-    case brokenBeforeCommit = "broken without a commit"
-    case brokenAfterCommit = "broken after a commit"
+    case unavailable
+    case unknownBeforeCommit = "unknown-before-commit"
+    case unknownAfterCommit = "unknown-after-commit"
+    case brokenBeforeCommit = "broken-before-commit"
+    case brokenAfterCommit = "broken-after-commit"
 
     /// If so, the node gets the command, and any answer but a commit passes. Otherwise the node never sees it.
     var followsCommit: Bool { self == .unknownAfterCommit || self == .brokenAfterCommit }

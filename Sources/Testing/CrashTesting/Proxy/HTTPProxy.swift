@@ -1,5 +1,4 @@
 import Foundation
-import HoldfastJSON
 import HoldfastProcesses
 import Synchronization
 
@@ -20,8 +19,6 @@ final class HTTPProxy: Sendable {
         var receipts = Receipts()
         var unanswered = UnansweredCommands()
         var rejections = Rejections()
-        var reusedKeys = ReusedKeys()
-        var windows = OutlastedWindows()
         /// By the fault `answers`.
         var answersDropped = 0
         /// The attempts of commands that it has failed.
@@ -54,8 +51,11 @@ final class HTTPProxy: Sendable {
     private struct State {
         var clock = RunClock()
         var record = Record()
-        /// Nil unless the run has a test.
+        /// Nil unless the run has a test that leaves its faults to the crash test.
         var schedule: TestSchedule?
+        /// How many attempts the schedule has made wait.
+        var heldCount = 0
+        var chosen = ChosenFaults()
         var dropsAnswers = false
         /// The last fault. In a test, the schedule knows better which one is to blame for a command that fails now.
         var fault: Fault?
@@ -91,7 +91,7 @@ final class HTTPProxy: Sendable {
     var record: Record { state.withLock { $0.record } }
     var callCount: Int { state.withLock { $0.record.calls } }
     /// Also changes when a command arrives that must wait.
-    var activityCount: Int { state.withLock { $0.record.calls + ($0.schedule?.heldCount ?? 0) } }
+    var activityCount: Int { state.withLock { $0.record.calls + $0.heldCount } }
     var serverCallCount: Int { state.withLock { $0.record.serverCalls } }
     var hasNativeServer: Bool { state.withLock { $0.record.hasNativeServer } }
     var responses: Evidence.Responses { state.withLock { $0.record.responses } }
@@ -105,13 +105,7 @@ final class HTTPProxy: Sendable {
     func dropAnswers(_ isDropping: Bool) { state.withLock { $0.dropsAnswers = isDropping } }
 
     /// The workload was killed, and its connections have had the time to close.
-    func noteKill() {
-        state.withLock { state in
-            let now = state.now
-            state.schedule?.noteKill(at: now)
-            state.record.reusedKeys.noteKill()
-        }
-    }
+    func noteKill() { changeSchedule { $0.noteKill(at: $1) } }
 
     func end() { hasEnded.store(true, ordering: .relaxed) }
 
@@ -135,17 +129,31 @@ final class HTTPProxy: Sendable {
 
     func nextStep(_ test: TestSchedule.TestState) -> (step: TestSchedule.Step, isExcused: Bool) {
         state.withLock { state in
-            let (now, unanswered) = (state.now, state.record.unanswered)
+            let now = state.now
             state.schedule?.note(test)
-            let step = state.schedule?.next(at: now) { unanswered.doubled }
+            let step = state.schedule?.next(at: now)
             return (step ?? .finish, state.schedule?.isExcused ?? false)
         }
+    }
+
+    // MARK: The faults that a test chooses
+
+    /// Whether a chosen fault has struck, and `ManualFaults` has yet to follow it up.
+    var hasHits: Bool { state.withLock { !$0.chosen.hits.isEmpty } }
+
+    func changeChosenFaults<Value: Sendable>(_ body: (inout ChosenFaults) -> Value) -> Value {
+        state.withLock { body(&$0.chosen) }
     }
 
     // MARK: Whether a killed workload is dead
 
     /// Whether the workload has a connection open, which a dead process cannot.
     var isWorkloadConnected: Bool { state.withLock { $0.workloadSockets.contains(where: Sockets.isOpen) } }
+
+    /// - Returns: false if it is still connected after some seconds.
+    func waitForWorkloadToDisconnect() async -> Bool {
+        await waitUntil(within: TestSchedule.patience) { !isWorkloadConnected }
+    }
 
     /// How often the workload was still connected when its bytes were read. Bytes alone may come from a dead process.
     var workloadSignsOfLife: Int { state.withLock { $0.workloadSignsOfLife } }
@@ -163,17 +171,11 @@ final class HTTPProxy: Sendable {
 
     /// - Returns: a ticket if the schedule decides what happens to the request.
     func noteArrival(of request: ProxiedRequest) -> TestSchedule.Ticket? {
-        let commands = request.commands.sorted { $0.key < $1.key }
-        let payloads = request.payloads
-        return state.withLock { state in
-            for (position, command) in commands {
-                if request.isOfServer { state.record.reusedKeys.noteArrival(of: command) }
-                // The callers of stalled commands still wait, so this cannot be their retry.
-                guard state.schedule?.isStalling != true else { continue }
-                state.record.unanswered.noteArrival(of: command, payload: payloads[position])
-            }
+        state.withLock { state in
             let now = state.now
-            return state.schedule?.noteArrival(of: request, at: now)
+            guard let ticket = state.schedule?.noteArrival(of: request, at: now) else { return nil }
+            if state.schedule?.faults(for: ticket) == nil { state.heldCount += 1 }
+            return ticket
         }
     }
 
@@ -186,18 +188,10 @@ final class HTTPProxy: Sendable {
     /// - Returns: whether the fault `answers` drops this response.
     func note(_ answer: HTTPMessage, with results: [Int: ProxiedRequest.Result], to request: ProxiedRequest) -> Bool {
         let receipts = Receipts.find(in: answer.body)
-        let payloads = request.payloads
         return state.withLock { state in
-            if let delay = state.schedule?.delay.total {
-                let now = state.now
-                for (position, command) in request.commands {
-                    guard let result = results[position] else { continue }
-                    state.record.windows.note(result, of: command, payload: payloads[position], at: now, delay: delay)
-                }
-            }
             if request.isOfServer == hasServer, !request.message.isProbe {
                 // A replay is the first news of a commit if the node was killed before it could respond.
-                let isNews = !receipts.allSatisfy(state.record.receipts.contains)
+                let isNews = receipts.contains { !state.record.receipts.contains(shard: $0.shard, index: $0.index) }
                 let commits = results.filter { request.commands[$0.key] != nil && $0.value.isCommitted }.values
                 let statuses = results.isEmpty ? [answer.status] : results.values.map(\.status)
                 if commits.contains(where: { isNews || !$0.isReplayed }) {
@@ -216,8 +210,6 @@ final class HTTPProxy: Sendable {
     func note(
         _ ending: Ending, of request: ProxiedRequest, ticket: TestSchedule.Ticket? = nil, since: ContinuousClock.Instant
     ) {
-        let hasFailure = request.commands.keys.contains { ending.unansweredOutcome(at: $0) != nil }
-        let payloads = hasFailure ? request.payloads : [:]
         state.withLock { state in
             let from = state.clock.time(of: since)
             let isAnswered = (ending.status ?? 500) < 500 && ending.faults.isEmpty
@@ -228,21 +220,12 @@ final class HTTPProxy: Sendable {
             let clock = state.clock
             state.record.rejections.note(ending, of: request, sentAt: clock.timestamp(from))
             let fault = state.schedule == nil ? state.fault : state.schedule?.fault
-            var acknowledged: Set<Int> = request.isRead && isAnswered ? [0] : []
-            for (position, command) in request.commands {
-                guard let outcome = ending.unansweredOutcome(at: position) else {
-                    state.record.unanswered.noteAnswer(to: command)
-                    if request.isOfServer { state.record.reusedKeys.noteResponse(to: command) }
-                    acknowledged.insert(position)
-                    continue
-                }
-                let failure = UnansweredCommands.Failure(
-                    outcome: outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
-                    sentAt: clock.timestamp(from), fault: fault, isInjected: !ending.faults.isEmpty,
-                    isOfServer: request.isOfServer, payload: payloads[position])
-                state.record.unanswered.note(failure, of: command)
-            }
+            let chosen = state.chosen.hasStruck ? ending.faults.values.first : nil
+            state.record.unanswered.note(
+                ending, of: request, sentAt: clock.timestamp(from), fault: chosen?.rawValue ?? fault?.rawValue)
             guard let ticket else { return }
+            var acknowledged = Set(request.commands.keys.filter { ending.unansweredOutcome(at: $0) == nil })
+            if request.isRead, isAnswered { acknowledged = [0] }
             let now = state.now
             state.schedule?.noteEnd(of: ticket, acknowledged: acknowledged, isFailed: !ending.faults.isEmpty, at: now)
         }

@@ -10,29 +10,17 @@ struct ProxiedCommand: Hashable, Sendable {
     var key: String?
     /// Whether it is a part of an atomic request, whose key it has.
     var isAtomic = false
-    /// Whether it counts an attempt against a rate limit, and so is meant to count again when a call is retried.
+    /// Whether it is meant to take effect again when a call is retried: it has a window, as a rate limit does, or it
+    /// reserves or releases a hold.
     var countsAttempts = false
-
-    /// Names the IDs that begin with the same word, such as `order:17` and `order:18`, or with no word. An ID that is
-    /// only a word has no relatives.
-    static func family(of id: String) -> String {
-        let word = id.prefix(while: \.isLetter)
-        guard word != id else { return id }
-        let separator = id.dropFirst(word.count).first.flatMap { $0.isNumber ? nil : $0 }
-        return (separator.map { word + [$0] } ?? "") + "…"
-    }
 }
 
 extension ProxiedCommand {
-    /// A rate limit is a counter with a maximum and an expiry, whose command has no key of the call: it has none at
-    /// all, or a random one as the clients generate it.
     fileprivate init(kind: String, id: String, name: String, key: String?, payload: JSONValue?, isAtomic: Bool = false)
     {
-        let isLimit = kind == "counter" && payload?["max"]?.integer != nil && payload?["expiresIn"]?.integer != nil
-        let isKeyRandom = key.map { $0.filter { $0 != "-" } }.map { $0.count == 32 && $0.allSatisfy(\.isHexDigit) }
-        self.init(
-            kind: kind, id: id, name: name, key: key, isAtomic: isAtomic,
-            countsAttempts: isLimit && isKeyRandom != false)
+        let hasWindow = ["expiresIn", "per"].contains { payload?[$0]?.isNull == false }
+        let isHold = kind == Ledger.kind && ["reserve", "release"].contains(name)
+        self.init(kind: kind, id: id, name: name, key: key, isAtomic: isAtomic, countsAttempts: hasWindow || isHold)
     }
 }
 
@@ -45,16 +33,28 @@ struct ProxiedRequest {
     struct Result {
         var status: Int
         var isReplayed = false
-        /// The item in a batch's answer.
+        /// The response's body, or the item in that of a batch.
         var text: [UInt8]?
 
         var isCommitted: Bool { status == 200 || status == 202 }
+        /// The log entries that its receipts name.
+        var indexes: [Int64] { Receipts.find(in: text ?? []).map(\.index) }
+    }
+
+    /// What a retry has in common with the first attempt, even if its key differs. Commands that share it are *like*
+    /// each other.
+    struct Likeness: Hashable {
+        fileprivate var command: ProxiedCommand
+        fileprivate var isOfServer: Bool
+        /// The ID and payload of the command, or of all in its atomic request.
+        fileprivate var parts: [[JSONValue]]
     }
 
     let message: HTTPMessage
     /// Whether the command of `--serve` has sent it.
     var isOfServer = false
     private(set) var commands: [Int: ProxiedCommand] = [:]
+    private(set) var payloads: [Int: JSONValue] = [:]
     /// Names what it reads from a leader; nil if it is no such read.
     private(set) var read: Substring?
     /// Nil unless it is a batch.
@@ -71,11 +71,13 @@ struct ProxiedRequest {
             guard let texts = Self.elements("requests", in: message.body), texts.count <= Self.itemsMax else { return }
             items = texts
             for (position, text) in texts.enumerated() {
+                let payload = (try? JSONValue.parse(text))?["payload"]
+                payloads[position] = payload
                 commands[position] = try? JSON.read(text) { item in
                     try ProxiedCommand(
                         kind: item.member("kind").string(), id: item.member("id").string(),
                         name: item.member("command").string(), key: item.optionalMember("key")?.string(),
-                        payload: (try? JSONValue.parse(text))?["payload"])
+                        payload: payload)
                 }
             }
         } else if message.method == "POST", path == ["v1", "atomic"] {
@@ -85,6 +87,7 @@ struct ProxiedRequest {
                 commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: "erase", key: key(of: "erase", []))
             } else if message.method == "POST", path.count == 5, queries[path[2]]?.contains(path[4]) != true {
                 let payload = try? JSONValue.parse(message.body)
+                payloads[0] = payload
                 commands[0] = ProxiedCommand(
                     kind: path[2], id: path[3], name: path[4], key: key(of: path[4], [payload]), payload: payload)
             } else if ["GET", "POST"].contains(message.method), !message.target.contains("consistency=local") {
@@ -98,19 +101,21 @@ struct ProxiedRequest {
         guard let body = try? JSONValue.parse(message.body), let kind = body["kind"]?.string,
             let items = body["commands"]?.array
         else { return }
-        let payloads = items.map { $0["payload"] }
-        let parts = items.compactMap { item -> ProxiedCommand? in
+        let allPayloads = items.map { $0["payload"] }
+        let parts = items.compactMap { item -> (command: ProxiedCommand, payload: JSONValue?)? in
             guard let id = item["id"]?.string, let name = item["command"]?.string ?? item["query"]?.string else {
                 return nil
             }
-            return ProxiedCommand(
-                kind: kind, id: id, name: name, key: key(of: name, payloads), payload: item["payload"], isAtomic: true)
-        }.sorted { $0.id < $1.id }
+            let payload = item["payload"]
+            let key = key(of: name, allPayloads)
+            return (ProxiedCommand(kind: kind, id: id, name: name, key: key, payload: payload, isAtomic: true), payload)
+        }.sorted { $0.command.id < $1.command.id }
         guard parts.count == items.count, !parts.isEmpty else { return }
-        for (position, command) in parts.filter({ queries[kind]?.contains($0.name) != true }).enumerated() {
-            commands[position] = command
+        for (position, part) in parts.filter({ queries[kind]?.contains($0.command.name) != true }).enumerated() {
+            commands[position] = part.command
+            payloads[position] = part.payload
         }
-        if commands.isEmpty { read = Substring(([kind] + parts.map(\.id)).joined(separator: "\n")) }
+        if commands.isEmpty { read = Substring(([kind] + parts.map(\.command.id)).joined(separator: "\n")) }
     }
 
     /// The key under which a node stores a command that is not in a batch.
@@ -124,6 +129,18 @@ struct ProxiedRequest {
     var isRead: Bool { read != nil }
     var isBatch: Bool { items != nil }
 
+    /// - Parameter position: that of a command.
+    func likeness(at position: Int) -> Likeness {
+        var command = commands[position]!
+        command.key = nil
+        let parts = (command.isAtomic ? commands.keys.sorted() : [position]).map { position -> [JSONValue] in
+            let part = commands[position]!
+            // Each attempt of a call settles a hold of its own, and its work may cost another amount.
+            return [.string(part.id), part.name == "settle" ? .null : payloads[position] ?? .null]
+        }
+        return Likeness(command: command, isOfServer: isOfServer, parts: parts)
+    }
+
     /// The batch without the commands that must not reach the node; nil if the request stays as it is.
     func forwarded(under faults: [Int: AnswerFault]) -> [UInt8]? {
         guard let items, faults.values.contains(where: { !$0.followsCommit }) else { return nil }
@@ -133,7 +150,11 @@ struct ProxiedRequest {
     /// The results of what was forwarded. If a batch has failed as a whole, each has its status.
     func results(in answer: HTTPMessage, under faults: [Int: AnswerFault]) -> [Int: Result] {
         let whole = Result(status: answer.status, isReplayed: answer["idempotent-replayed"] != nil)
-        guard isBatch else { return commands.mapValues { _ in whole } }
+        guard isBatch else {
+            return commands.mapValues { _ in
+                Result(status: whole.status, isReplayed: whole.isReplayed, text: answer.body)
+            }
+        }
         let positions = positions(under: faults)
         let results = Self.elements("results", in: answer.body)?.map { text in
             let result = try? JSON.read(text) { item in

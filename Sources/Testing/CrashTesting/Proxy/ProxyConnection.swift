@@ -47,10 +47,11 @@ final class ProxyConnection {
         let original = requests.takeMessage()
         let ticket = request.message.isProbe ? nil : proxy.noteArrival(of: request)
         if !request.message.isProbe { open = (request, ticket, .now) }
-        guard let planned = waitAtGate(ticket) else {
+        guard var planned = waitAtGate(ticket) else {
             record(HTTPProxy.Ending(results: [:]))
             return false
         }
+        if planned.isEmpty { planned = proxy.changeChosenFaults { $0.strike(request.commands, haveCommitted: false) } }
         if let fault = planned.values.first, !fault.followsCommit, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: [:], faults: planned))
             return fail(request, with: fault)
@@ -60,6 +61,10 @@ final class ProxyConnection {
         let unchanged = answers.takeMessage()
         let results = request.results(in: answer, under: planned)
         var faults = planned.filter { !$0.value.followsCommit || results[$0.key]?.isCommitted == true }
+        if planned.isEmpty {
+            let committed = request.commands.filter { results[$0.key]?.isCommitted == true }
+            faults = proxy.changeChosenFaults { $0.strike(committed, haveCommitted: true) }
+        }
         if proxy.note(answer, with: results, to: request) { faults = [0: .brokenAfterCommit] }
         if let fault = faults.values.first, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: results, faults: faults))
@@ -95,10 +100,12 @@ final class ProxyConnection {
         return false
     }
 
-    /// Comes before the caller learns of the end, so that its retry cannot be recorded first.
+    /// Comes before the caller learns of the end, so that its retry cannot be recorded first, and the kill that a
+    /// chosen fault asks for has happened.
     private func record(_ ending: HTTPProxy.Ending) {
         guard let (request, ticket, since) = open.take() else { return }
         proxy.note(ending, of: request, ticket: ticket, since: since)
+        while !ending.faults.isEmpty, proxy.hasHits, !proxy.isOver { usleep(UInt32(Self.gateTickMilliseconds) * 1_000) }
     }
 
     // MARK: Reading

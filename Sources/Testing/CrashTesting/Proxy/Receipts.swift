@@ -20,9 +20,7 @@ struct Receipts: Sendable {
         bits[receipt.shard, default: [:]][index / 64, default: 0] |= 1 << (index % 64)
     }
 
-    func contains(_ receipt: Receipt) -> Bool {
-        (bits[receipt.shard]?[receipt.index / 64] ?? 0) & (1 << (receipt.index % 64)) != 0
-    }
+    func contains(shard: String, index: Int64) -> Bool { (bits[shard]?[index / 64] ?? 0) & (1 << (index % 64)) != 0 }
 
     var count: Int { bits.keys.reduce(0) { $0 + count(in: $1, from: 0) } }
 

@@ -50,7 +50,7 @@ struct Rejections: Sendable {
         let items = (ending.results ?? [:]).filter { Self.isRejection($0.value.status) }
         for (position, result) in items.sorted(by: { $0.key < $1.key }) {
             let command = request.commands[position]
-            let name = command.map { "\($0.name) on \($0.kind) `\($0.id)`" } ?? "item \(position)"
+            let name = command.map { "\($0.name) on \($0.kind) \(quoted($0.id))" } ?? "item \(position)"
             let item = try? JSONValue.parse(result.text ?? [])
             count(result.status, body: item?["body"], request: "\(route), \(name)", key: command?.key)
         }

@@ -3,8 +3,7 @@
 /// A batch or an atomic request has the role of its first command.
 struct Role: Hashable, Sendable {
     let kind: String
-    /// Without the ID's tag and numbers, which differ from call to call. Its other words remain, so that `api_calls:17`,
-    /// `api_tokens:17` and `api_tokens:17:day` have different roles.
+    /// An `IDPattern`.
     let id: String
     let command: String
     private let isAtomic: Bool
@@ -12,8 +11,7 @@ struct Role: Hashable, Sendable {
 
     init(of command: ProxiedCommand, isBatch: Bool = false) {
         kind = command.kind
-        id = command.id.split(separator: ":").enumerated().map { Self.pattern(of: $1, isFirst: $0 == 0) }
-            .joined(separator: ":")
+        id = IDPattern.of(command.id)
         self.command = command.name
         isAtomic = command.isAtomic
         self.isBatch = isBatch
@@ -25,27 +23,20 @@ struct Role: Hashable, Sendable {
         self.init(of: first, isBatch: commands.count > 1 && !first.isAtomic)
     }
 
-    /// Replaces a tag or an email address, or else everything from the first word with a digit to the last.
-    private static func pattern(of part: Substring, isFirst: Bool) -> String {
-        if part.contains("@") { return "…" }
-        guard let first = part.firstIndex(where: \.isNumber), let last = part.lastIndex(where: \.isNumber) else {
-            return String(part)
-        }
-        let head = String(part[..<first].reversed().drop(while: \.isLetter).reversed())
-        let tail = String(part[last...].dropFirst().drop(while: \.isLetter))
-        // A random ID in Base64 has separators too, but seldom without a capital letter beside them.
-        let keepsHead = isFirst || !head.contains(where: \.isUppercase)
-        return (keepsHead ? head : "") + "…" + (tail.contains(where: \.isUppercase) ? "" : tail)
-    }
-
     /// Whether both may be one place in the code, whose IDs begin with the same word and go on with names.
     func isRelative(of other: Role) -> Bool {
         (kind, command, isAtomic, isBatch) == (other.kind, other.command, other.isAtomic, other.isBatch)
-            && ProxiedCommand.family(of: id) == ProxiedCommand.family(of: other.id)
+            && stem == other.stem
     }
+
+    /// The first word of the ID, with the character after it.
+    private var stem: Substring { id.prefix(id.prefix(while: \.isLetter).count + 1) }
 
     var text: String {
         let start = isAtomic ? "atomic requests with " : isBatch ? "batches that begin with " : ""
-        return start + "\(command) on \(kind) `\(id)`"
+        return start + "\(command) on \(kind) \(quoted(id))"
     }
 }
+
+/// Puts an ID or a key between backticks. One within it is escaped as control characters are.
+func quoted(_ text: String) -> String { "`\(text.replacing("`", with: #"\u0060"#))`" }

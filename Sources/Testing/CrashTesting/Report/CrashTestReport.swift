@@ -27,7 +27,8 @@ package struct CrashTestReport: Encodable, Sendable {
     private(set) var serviceLeft: ServiceLeft?
     /// Nil for the built-in callers.
     var workload: WorkloadReport?
-    /// With a workload, what has failed: `test` or `workload`, `server`, `journals`, `check`, `tool` or `coverage`.
+    /// With a workload, what has failed: `test` or `workload`, `server`, `journals`, `check`, `tool`, `coverage`
+    /// or `unverified`.
     package private(set) var failed: [String]?
     private(set) var likelyCause: LikelyCause?
     var missed: MissedFaults?
@@ -70,9 +71,8 @@ package struct CrashTestReport: Encodable, Sendable {
     var records: [FaultRecord] = []
     var timeline = Timeline()
     var clock = RunClock()
-    /// Evidence for the likely cause.
-    var reusedKeys = ReusedKeys()
-    var outlastedWindows: [OutlastedWindows.Finding] = []
+    /// The path of the report as HTML.
+    package var page: String?
 
     init(seed: UInt64, nodes: Int) {
         self.seed = seed
@@ -116,25 +116,29 @@ package struct CrashTestReport: Encodable, Sendable {
 
     /// The report as text.
     package var lines: [String] {
-        var rows = likelyCause.map { [ReportRow("likely cause", [$0.observation, $0.advice])] } ?? []
-        rows += detailRows
-        if let workload { rows += resultRows(of: workload) + suspectRows(of: workload) }
-        var lines = [heading] + rows.flatMap(\.lines)
+        let lines = workload.map { TerminalReport(report: self, workload: $0).lines } ?? counterLines
+        return lines.map { Printable.text($0, keepsLines: true) }
+    }
+
+    private var counterLines: [String] {
+        var lines = [heading] + detailRows.flatMap(\.lines)
         for finding in findings { lines.append("FOUND: \(finding)") }
         if findingsCount > findings.count { lines.append("… and \(findingsCount - findings.count) more") }
         lines.append(verdict)
-        if let folder {
-            lines.append("\(workload == nil ? "journals, logs and history.jsonl" : "journals and logs"): \(folder)")
-        }
-        return lines.map { Printable.text($0, keepsLines: true) }
+        if let folder { lines.append("journals, logs and history.jsonl: \(folder)") }
+        return lines
+    }
+
+    var faultsRow: ReportRow {
+        var caused = faults.isEmpty ? "none" : text(faults)
+        if killedAgain > 0 { caused += "; \(killedAgain) killed again while starting" }
+        if let answersDropped, answersDropped > 0 { caused += "; \(counted(answersDropped, "response")) dropped" }
+        return ReportRow("faults", caused)
     }
 
     /// What has happened in the run.
     var detailRows: [ReportRow] {
-        var caused = faults.isEmpty ? "none" : text(faults)
-        if killedAgain > 0 { caused += "; \(killedAgain) killed again while starting" }
-        if let answersDropped, answersDropped > 0 { caused += "; \(counted(answersDropped, "response")) dropped" }
-        var rows = [ReportRow("faults", caused)]
+        var rows = [faultsRow]
         if let gap = longestGapMilliseconds {
             let place = timeline.isLongestGapAtEnd ? "from the last response to the end" : "between two responses"
             rows.append(ReportRow("longest gap", "\(gap) ms \(place)"))
@@ -231,10 +235,15 @@ struct FaultRecord: Sendable {
     var startTimes: [Duration] = []
     /// Whether a victim was killed again while it started.
     var wasKilledAgain = false
+    /// What a test has chosen for a command.
+    var response: AnswerFault?
 
-    var victimNames: String {
-        fault == .workload ? "the workload" : victims.sorted().map(nodeName).joined(separator: ", ")
-    }
+    var name: String { response?.rawValue ?? fault.rawValue }
+
+    /// Whether it has struck the user's server or load generator.
+    var isOfWorkload: Bool { fault == .workload || (fault == .pause && victims.isEmpty) }
+
+    var victimNames: String { isOfWorkload ? "the workload" : victims.sorted().map(nodeName).joined(separator: ", ") }
 }
 
 /// How long writes stopped on shards whose owner had a fault: until the first increment that was acknowledged in a

@@ -1,6 +1,6 @@
 import HoldfastNode
 
-/// The best explanation that the crash test has for a failed run of the user's commands.
+/// What the crash test knows about the cause of a failed run. It blames a command only if the journals prove it.
 struct LikelyCause: Encodable, Sendable {
     var observation: String
     var advice: String
@@ -21,7 +21,7 @@ struct LikelyCause: Encodable, Sendable {
             observation =
                 "No HTTP request and no command has reached the cluster, so the \(commands) may not have started."
             advice =
-                "Read the output below. Your commands run in /bin/sh, and must take the cluster's addresses from "
+                "Your commands run in /bin/sh, and must take the cluster's addresses from "
                 + "HOLDFAST_URLS or HOLDFAST_CONNECT."
         } else if workload.isServerSilent {
             observation = "The server has sent no request to the test's cluster."
@@ -30,67 +30,28 @@ struct LikelyCause: Encodable, Sendable {
                 + "it. Check that no file, such as .env, overrides those variables. Its output is in server.log."
         } else if failure.part == "coverage", workload.rejected.allSatisfy(\.isRoutine) {
             observation = "The run has tested too little: \(failure.reason)."
-            advice = "No bug was found in your service."
+            advice = "Your commands have passed, but that proves little."
+        } else if let doubled = workload.unanswered?.doubled, let first = doubled.first {
+            observation = Self.observation(about: doubled, first: first)
+            advice =
+                "If they were one call, send its ID as the key, with nothing generated. If not, see the roles."
         } else {
-            // Only the service knows which of these it has mishandled, so all are named.
-            let clues = Self.clues(in: report, workload)
-            var given: Set<String> = []
-            observation = clues.map(\.observation).joined(separator: " ")
-            advice = clues.map(\.advice).filter { given.insert($0).inserted }.joined(separator: " ")
+            observation = "The journals show no doubled command."
+            advice = "See what each role did after its faults."
         }
     }
 
-    private init(_ observation: String, advice: String) {
-        self.observation = observation
-        self.advice = advice
+    private static func observation(about doubled: [UnansweredCommands.Entry], first: UnansweredCommands.Entry)
+        -> String
+    {
+        var named: Set<Role> = []
+        let roles = doubled.map { Role(of: $0.proxied) }.filter { named.insert($0).inserted }
+        let others = roles.count > rolesMax ? " and \(counted(roles.count - rolesMax, "more role"))" : ""
+        let key = first.next == .committedWithoutKey ? "without a key" : "with a generated key"
+        return "Doubled: \(roles.prefix(rolesMax).map(\.text).joined(separator: ", "))\(others). "
+            + "A command lost its response \(CommandStory.time(of: first.fault)), and a like one followed \(key). "
+            + "The journals show that both changed the balance."
     }
 
-    /// What the proxy has seen, the strongest evidence first. A test may provoke a rejection on purpose.
-    private static func clues(in report: CrashTestReport, _ workload: WorkloadReport) -> [LikelyCause] {
-        var clues = (workload.unanswered?.suspects ?? []).compactMap { story, text in
-            story.advice.map { LikelyCause(text, advice: $0) }
-        }
-        if let reuse = clue(aboutReused: report.reusedKeys.ofFinishedCalls) { clues.append(reuse) }
-        clues += report.outlastedWindows.map(clue(about:))
-        if let rejected = workload.rejected.first(where: { !$0.isRoutine }) { clues.append(clue(about: rejected)) }
-        guard clues.isEmpty else { return clues }
-        // Every correct retry of a call with several commands repeats a key, so these say little beside other evidence.
-        if let reuse = clue(aboutReused: report.reusedKeys.all) { return [reuse] }
-        let hasRateLimits = workload.unanswered?.commands.contains(where: \.countsAttempts) == true
-        let others = hasRateLimits ? "Apart from rate limits, which may count a call twice, no" : "No"
-        return [
-            LikelyCause(
-                "Unknown. The evidence fits no cause. \(others) HTTP command seems to be lost or doubled.",
-                advice: "The output of the \(workload.run.passed ? "check" : workload.name) is below.")
-        ]
-    }
-
-    private static func clue(aboutReused commands: [ProxiedCommand]) -> LikelyCause? {
-        guard let first = commands.first, let key = first.key else { return nil }
-        let others = commands.count > 1 ? " So did \(counted(commands.count - 1, "other key"))." : ""
-        return LikelyCause(
-            "The key `\(key)` of `\(first.name)` on \(first.kind) `\(first.id)` had been acknowledged, and came "
-                + "again after a restart of the server.\(others)",
-            advice: "A repeated key gets the stored response and has no effect, which is right only for a retry of the "
-                + "same call. Do not number keys in memory, and send a call's remaining commands after a replay too.")
-    }
-
-    private static func clue(about window: OutlastedWindows.Finding) -> LikelyCause {
-        let command = window.command
-        return LikelyCause(
-            "The faults delayed `\(command.name)` on \(command.kind) `\(command.id)` by "
-                + "\(window.delay.components.seconds) s in total, beyond its `expiresIn` window of \(window.seconds) s.",
-            advice: "If the test expects a rate limit to be reached or a hold to last, give it a window that is longer "
-                + "than the run, such as an hour.")
-    }
-
-    private static func clue(about rejected: Rejections.Group) -> LikelyCause {
-        LikelyCause(
-            "Requests were rejected with \(rejected.summary). The first was \(rejected.example.text).",
-            advice: rejected.code == "request-id-conflict"
-                ? "A retry must send the same command and payload as the first attempt. Compute values such as "
-                    + "expiresIn only once, and give different commands different keys."
-                : "Check that every attempt sends a complete, valid request. The node said: \(rejected.example.message)"
-        )
-    }
+    private static let rolesMax = 4
 }

@@ -45,10 +45,12 @@ package struct ReportPage {
     // MARK: Sections
 
     private var sections: [String] {
-        var sections = [cause, findings]
+        var sections = [findings]
         if let workload = report.workload {
-            sections += [Self.table("Results", report.resultRows(of: workload)), roles, rejected(workload.rejected)]
-            if !report.passed, let commands = workload.unanswered { sections.append(unanswered(commands)) }
+            let results = report.resultRows(of: workload)
+            sections = [Self.table("What failed", results.filter(\.isFailure)), findings, cause]
+            sections += [histories(workload.unanswered), roles, rejected(workload.rejected)]
+            sections.append(Self.table("Results", results.filter { !$0.isFailure }))
         }
         sections += [timeline, faults, details]
         return sections.filter { !$0.isEmpty }
@@ -68,7 +70,7 @@ package struct ReportPage {
 
     private var roles: String {
         guard let roles = report.roles else { return "" }
-        return Self.table("Roles", columns: ["Role of command"] + roles.columns, roles.table)
+        return Self.table("Faults that each role met", columns: ["Role of command"] + roles.columns, roles.table)
     }
 
     private func rejected(_ groups: [Rejections.Group]) -> String {
@@ -78,9 +80,16 @@ package struct ReportPage {
         return Self.table("Rejected requests", columns: ["Response", "Count", "Example"], rows)
     }
 
-    private func unanswered(_ commands: UnansweredReport) -> String {
-        let rows = commands.examples.map { [$0.summary, $0.commands.joined(separator: "\n")] }
-        var html = Self.table("Commands without a final response", columns: ["What happened", "Examples"], rows)
+    private func histories(_ commands: UnansweredReport?) -> String {
+        let rows = RoleHistory.all(of: report).filter { !$0.stories.isEmpty || !$0.retried.isEmpty }.map { role in
+            let stories = role.stories.map { story in
+                let examples = Self.prose(story.examples.joined(separator: "\n"))
+                return "<details><summary>\(Self.prose(story.text))</summary>\(examples)</details>"
+            }
+            return "<td>\(Self.prose(role.name))</td><td>\(stories.joined())\(Self.prose(role.retriesText ?? ""))</td>"
+        }
+        guard let commands, !rows.isEmpty else { return "" }
+        var html = Self.table("What each role did next", htmlRows: rows)
         for note in commands.omissions { html += "\n<p>\(Self.prose(note))</p>" }
         if let query = commands.query {
             html += "\n<p>To see what followed the first one, run:</p>\n<pre>\(Self.escaped(query))</pre>"
@@ -95,7 +104,7 @@ package struct ReportPage {
     private var faults: String {
         let rows = report.records.map { record in
             let length = TimelineFigure.seconds(record.endedAt - record.at)
-            return [report.clock.timeOfDay(record.at), length, record.fault.rawValue, record.victimNames]
+            return [report.clock.timeOfDay(record.at), length, record.name, record.victimNames]
         }
         return Self.table("Faults", columns: ["Start", "Duration", "Fault", "Affected"], rows)
     }
@@ -110,9 +119,12 @@ package struct ReportPage {
 
     // MARK: HTML
 
+    /// Empty if there are no rows.
     private static func table(_ title: String, _ rows: [ReportRow]) -> String {
+        guard !rows.isEmpty else { return "" }
         let html = rows.map { row in
-            let output = row.output.isEmpty ? "" : "<pre>\(escaped(row.output.joined(separator: "\n")))</pre>"
+            var output = row.output.isEmpty ? "" : "<pre>\(escaped(row.output.joined(separator: "\n")))</pre>"
+            if !row.isFailure, row.output.count > 1 { output = "<details><summary>Output</summary>\(output)</details>" }
             return "<th>\(row.label)</th><td>\(prose(row.texts.joined(separator: "\n")))\(output)</td>"
         }
         return table(title, htmlRows: html)

@@ -1,3 +1,5 @@
+import HoldfastNode
+
 /// Which faults each role of command has met.
 struct RoleReport: Encodable, Sendable {
     struct Row: Encodable, Sendable {
@@ -10,6 +12,8 @@ struct RoleReport: Encodable, Sendable {
         var met: [String: [String]] = [:]
         /// The same for those that it has missed. A fault that it has met in full has no field.
         var missed: [String: [String]] = [:]
+
+        var metNames: [String] { RoleReport.faults.filter { met[$0] != nil } }
 
         /// Each missed fault, followed by what it lacks if it has come in part.
         fileprivate var missedNames: String {
@@ -27,8 +31,8 @@ struct RoleReport: Encodable, Sendable {
     private(set) var reasons: [String] = []
 
     private static let faults = Fault.ofTests.filter(\.strikesRoles).map(\.rawValue)
-    /// The verdict is one line.
-    private static let namesMax = 50
+    /// The verdict must leave room for the rest of the report.
+    private static let namesMax = 5
 
     /// Nil if no role was to meet a fault.
     init?(_ coverage: RoleCoverage) {
@@ -61,8 +65,8 @@ struct RoleReport: Encodable, Sendable {
             }
         }
         if rows.count > Self.namesMax {
-            let count = "\(isComplete ? "" : "over ")\(rows.count - Self.namesMax)"
-            texts.append("not tested: \(count) more roles, which --json and --report list")
+            let count = (isComplete ? "" : "over ") + counted(rows.count - Self.namesMax, "more role")
+            texts.append("not tested: \(count), which --json and --report list")
         }
         return texts
     }

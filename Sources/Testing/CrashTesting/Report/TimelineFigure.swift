@@ -63,7 +63,7 @@ struct TimelineFigure {
             box("lane", 0..<Int64.max, y: y + 11, height: 6),
         ]
         for record in report.records
-        where position == report.nodes ? record.fault == .workload : record.victims.contains(position) {
+        where position == report.nodes ? record.isOfWorkload : record.victims.contains(position) {
             let time = record.at..<max(record.at, record.endedAt)
             let label = record.fault.rawValue
             let title = "\(label), \(Self.seconds(time.upperBound - time.lowerBound))"

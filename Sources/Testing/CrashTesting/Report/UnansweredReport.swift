@@ -1,26 +1,66 @@
 import Foundation
 import HoldfastJSON
-import HoldfastNode
 import HoldfastProcesses
 
-/// Leads from a failed run to its cause: the commands whose callers never got a final answer.
+/// The commands whose callers never got a final response, with what the journals prove about them.
 struct UnansweredReport: Encodable, Sendable {
     typealias Entry = UnansweredCommands.Entry
 
-    let commands: [Entry]
+    private(set) var commands: [Entry]
     let isComplete: Bool
-    /// A shell command that shows an entity's events from the first command in `lines` on.
+    /// A shell command that shows an entity's events from the first doubled command on, or else from the first story.
     private(set) var query: String?
+    /// See `UnansweredCommands.retried`.
+    let retried: [String: [String?: Int]]
+    /// The commands that lost their response after a commit, and were followed by one that may be their retry.
+    private(set) var repeated: [Entry] = []
+
+    private enum CodingKeys: CodingKey { case commands, isComplete, query }
 
     private static let fileName = "unanswered.jsonl"
-    private static let commandsShown = 3
 
     /// - Parameter folders: the nodes' data.
-    init(_ unanswered: UnansweredCommands, folders: [String]) {
-        commands = unanswered.entries
-        isComplete = unanswered.isComplete
-        query = groups.first.flatMap { Self.query(from: $0[0], folders: folders) }
+    init(_ unanswered: UnansweredCommands, receipts: Receipts, folders: [String]) {
+        let entities = Set(unanswered.entries.map { [$0.kind, $0.id] })
+        // A journal that cannot be read proves nothing, and fails the run by itself.
+        let changes = folders.flatMap { (try? JournalScan(folder: $0).changes(of: entities)) ?? [] }
+        self.init(unanswered, receipts: receipts, changes: changes)
+        query = (doubled.first ?? stories.first?.entries[0]).flatMap { Self.query(from: $0, folders: folders) }
     }
+
+    /// - Parameter changes: at least those of the commands' entities.
+    init(_ unanswered: UnansweredCommands, receipts: Receipts, changes: [JournalScan.Change]) {
+        let byEntity = Dictionary(grouping: changes) { [$0.kind, $0.entity] }
+        isComplete = unanswered.isComplete
+        retried = unanswered.retried
+        commands = []
+        for var entry in unanswered.entries {
+            let changes = byEntity[[entry.kind, entry.id]] ?? []
+            func hasChanged(_ key: String?, _ indexes: [Int64]) -> Bool {
+                changes.contains { key == nil ? indexes.contains($0.index) : $0.key == key }
+            }
+            // Without a key or a receipt, a command is at best one of the changes that nobody has heard of.
+            var mayBeUnseenChange: Bool {
+                entry.key == nil && entry.outcome == .unknown
+                    && changes.contains { $0.key == nil && !receipts.contains(shard: $0.shard, index: $0.index) }
+            }
+            let isChange = hasChanged(entry.key, entry.indexes)
+            if isChange { entry.outcome = .committed }
+            if entry.next.mayBeRetry, !entry.countsAttempts, entry.outcome == .committed || mayBeUnseenChange {
+                let isOtherCall =
+                    entry.nextKey.map(GeneratedKey.isMarked) == false
+                    && unanswered.keepingKeys.contains(Role(of: entry.proxied))
+                entry.isDoubled = isChange && !isOtherCall && hasChanged(entry.nextKey, entry.nextIndexes)
+                repeated.append(entry)
+            }
+            commands.append(entry)
+        }
+    }
+
+    /// Those of `repeated` whose two copies have both changed the entity.
+    var doubled: [Entry] { repeated.filter(\.isDoubled) }
+
+    var stories: [CommandStory] { CommandStory.all(of: commands) }
 
     func write(in folder: String) throws {
         guard !commands.isEmpty else { return }
@@ -28,82 +68,16 @@ struct UnansweredReport: Encodable, Sendable {
         try Data(bytes).write(to: URL(fileURLWithPath: "\(folder)/\(Self.fileName)"))
     }
 
-    /// Every group, with its first commands.
-    var examples: [(summary: String, commands: [String])] {
-        groups.map { group in
-            let commands = group.prefix(Self.commandsShown).map { entry in
-                let name = "\(entry.command) on `\(entry.id)`" + (entry.isAtomic ? " in an atomic request" : "")
-                let key = entry.key.map { ", key \($0)" } ?? ""
-                let attempts = entry.attempts > 1 ? ", \(entry.attempts) attempts" : ""
-                let next = entry.nextKey.map { "; the next equal command had key \($0)" } ?? ""
-                return "\(RunClock.timeOfDay(in: entry.sentAt)) \(name)\(key)\(attempts)\(next)"
-            }
-            return (Self.summary(of: [group]), commands)
-        }
-    }
-
-    /// Each story that can explain a wrong result, with a text that names all its groups. Rate limits are left out.
-    var suspects: [(story: CommandStory, text: String)] {
-        var suspected = groups.map { (story: CommandStory($0[0]), entries: $0) }
-            .filter { !$0.entries[0].countsAttempts && $0.story.suspicion != .harmless }
-        // A server that loses commands when it is killed does not repeat the committed ones either.
-        if suspected.contains(where: { $0.story.isKill && $0.story.suspicion == .lost }) {
-            suspected.removeAll { $0.story.isKill && $0.story.suspicion == .overlooked }
-        }
-        var byStory = Dictionary(grouping: suspected, by: \.story)
-        return suspected.compactMap { story, entries in
-            guard let groups = byStory.removeValue(forKey: story) else { return nil }
-            var text = Self.summary(of: groups.map(\.entries))
-            if story.suspicion == .doubled, let key = entries[0].key, let next = entries[0].nextKey {
-                text += " The key `\(key)` was followed by `\(next)`."
-            }
-            return (story, text)
-        }
-    }
-
-    /// What `examples` leaves out.
+    /// Where to find what the stories' examples leave out.
     var omissions: [String] {
         var notes: [String] = []
-        if examples.map(\.commands.count).reduce(0, +) < commands.count {
-            notes.append("\(Self.fileName) in the run's directory lists all \(commands.count)")
+        if stories.map(\.examples.count).reduce(0, +) < commands.count {
+            notes.append("\(Self.fileName) in the run's directory lists all \(commands.count) commands.")
         }
-        if !isComplete { notes.append("there may be more: only \(UnansweredCommands.entriesMax) are followed at once") }
+        if !isComplete {
+            notes.append("There may be more: only \(UnansweredCommands.entriesMax) are followed at once.")
+        }
         return notes
-    }
-
-    var lines: [String] {
-        var lines = examples.flatMap { [$0.summary] + $0.commands.map { "  " + $0 } }
-        lines += omissions
-        if let query { lines += ["to see what followed the first one:", "  " + query] }
-        return lines.map { Printable.text($0) }
-    }
-
-    /// - Parameter groups: with the same story.
-    private static func summary(of groups: [[Entry]]) -> String {
-        let subjects = groups.map { group in
-            let first = group[0]
-            let ids = group.allSatisfy { $0.id == first.id } ? first.id : ProxiedCommand.family(of: first.id)
-            return "\(counted(group.count, "`\(first.command)` command")) on \(first.kind) `\(ids)`"
-        }
-        return CommandStory(groups[0][0])
-            .text(about: subjects.joined(separator: ", "), isPlural: groups.joined().count > 1)
-    }
-
-    /// The commands of one family with the same story. The most suspicious come first, and rate limits last.
-    private var groups: [[Entry]] {
-        struct Group: Hashable {
-            var family: ProxiedCommand
-            var story: CommandStory
-            var countsAttempts: Bool
-        }
-        func rank(_ entry: Entry) -> (Int, CommandStory.Suspicion, Int, String, String, String) {
-            let outcome = UnansweredCommands.Outcome.allCases.firstIndex(of: entry.outcome) ?? 0
-            let suspicion = CommandStory(entry).suspicion
-            return (entry.countsAttempts ? 1 : 0, suspicion, outcome, entry.sentAt, entry.id, entry.command)
-        }
-        return Dictionary(grouping: commands) {
-            Group(family: $0.family, story: CommandStory($0), countsAttempts: $0.countsAttempts)
-        }.values.sorted { rank($0[0]) < rank($1[0]) }
     }
 
     private static func query(from entry: Entry, folders: [String]) -> String? {

@@ -5,6 +5,8 @@ struct WorkloadReport: Encodable, Sendable {
     var command: String
     /// Whether it is the command of `--test`.
     var isTest = false
+    /// Whether the test has chosen its own faults.
+    var isManual = false
     var run: CommandResult
     var server: CommandResult?
     var check: CommandResult?
@@ -49,7 +51,18 @@ extension CrashTestReport {
         let isWhole =
             workload.areJournalsChecked && (workload.run.passed || !workload.isTest) && !workload.isServerSilent
         if isWhole, let gap = gapInCoverage(of: workload) { failures.append(("coverage", gap)) }
+        if failures.isEmpty, !isInterrupted, let doubt = doubt(about: workload) {
+            failures.append(("unverified", doubt))
+        }
         return failures
+    }
+
+    /// Two calls may send like commands, so only the user can tell whether one call has counted twice.
+    private func doubt(about workload: WorkloadReport) -> String? {
+        guard workload.check == nil, !workload.isManual, let first = workload.unanswered?.repeated.first else {
+            return nil
+        }
+        return "\(Role(of: first.proxied).text) may have counted a call twice. Add a --check that verifies the result"
     }
 
     private func gapInCoverage(of workload: WorkloadReport) -> String? {
@@ -57,6 +70,7 @@ extension CrashTestReport {
             return "no command took effect. The \(workload.name) must use HOLDFAST_URLS or HOLDFAST_CONNECT"
         }
         if let missed, missed.areRequired { return missed.reason }
+        if workload.isManual { return nil }
         if faults.isEmpty { return "no fault happened. Let the workload run longer, or raise --pace or --seconds" }
         return workload.hasMetFault
             ? nil : "no request of the workload succeeded once the faults had begun. Let it send for longer"
@@ -69,8 +83,7 @@ extension CrashTestReport {
         let rejected = codes.isEmpty ? "" : "; rejected: \(codes)"
         guard passed else {
             let start = "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
-            return ([start] + (roles?.reservations ?? [])).joined(separator: "; ")
-                + "\(rejected); run again with --seed \(seed)"
+            return start + rejected + (workload.isManual ? "" : "; run again with --seed \(seed)")
         }
         var parts = workload.run.isJudged ? [workload.name] : []
         if workload.server != nil { parts.append("server") }
@@ -122,41 +135,33 @@ extension CrashTestReport {
         return rows
     }
 
-    /// The verdict of each part, and what was not tested.
+    /// The verdict of each part, the failed ones first, and what was not tested.
     func resultRows(of workload: WorkloadReport) -> [ReportRow] {
         func row(_ label: String, _ result: CommandResult, showsOutput: Bool) -> ReportRow {
             let verdict = !result.isJudged ? "not judged" : result.passed ? "passed" : "FAILED"
-            return ReportRow(label, "\(verdict): \(result.ending)", output: showsOutput ? result.output : [])
+            return ReportRow(
+                label, ["\(verdict): \(result.ending)"], output: showsOutput ? result.output : [],
+                isFailure: result.isJudged && !result.passed)
         }
-        var rows = [ReportRow("journals", journalsText(of: workload))]
         let run = workload.run
-        rows.append(row(workload.name, run, showsOutput: workload.isTest || !run.passed || !run.isJudged))
-        if let server = workload.server { rows.append(row("server", server, showsOutput: !server.passed)) }
+        var rows = [row(workload.name, run, showsOutput: workload.isTest || !run.passed || !run.isJudged)]
+        if let server = workload.server { rows.append(row("server", server, showsOutput: !passed)) }
         if let check = workload.check {
             rows.append(row("check", check, showsOutput: true))
         } else if workload.isTest {
-            rows.append(ReportRow("check", "none. Only the test itself can notice a command that is lost or doubled"))
+            rows.append(ReportRow("check", "none. Only the test itself can notice a command that is lost"))
         } else {
             rows.append(
-                ReportRow("check", "none. Without --check, a command that the workload has doubled goes unnoticed"))
+                ReportRow("check", "none. Without --check, a command that the workload has lost goes unnoticed"))
         }
+        rows.append(ReportRow("journals", [journalsText(of: workload)], isFailure: findingsCount > 0))
         if let missed { rows.append(ReportRow("not tested", run.passed ? missed.reason : missed.names)) }
         if let roles {
             let complete = roles.all.count { $0.missed.isEmpty }
             let summary = "\(complete) of \(roles.all.count) met all faults that are aimed at roles"
             rows.append(ReportRow("roles", [summary] + (run.passed ? roles.reasons : [])))
         }
-        return rows
-    }
-
-    /// The requests that may explain a failure. The page has a table for each of these rows.
-    func suspectRows(of workload: WorkloadReport) -> [ReportRow] {
-        let rejected = workload.rejected.flatMap { group in
-            ["\(group.summary), for example \(group.example.text)", "  \(group.example.message)"]
-        }
-        return [
-            ReportRow("rejected", rejected), ReportRow("unanswered", passed ? [] : workload.unanswered?.lines ?? []),
-        ]
+        return rows.filter(\.isFailure) + rows.filter { !$0.isFailure }
     }
 
     private func journalsText(of workload: WorkloadReport) -> String {

@@ -61,10 +61,6 @@ struct CommandGate: Sendable {
     /// Whether each caller has finished its command of this turn.
     var isTurnComplete: Bool { !hasInterrupted && !awaitsResponse && !attempts.values.contains(where: \.isPassedOver) }
 
-    func isInProgress(_ command: ProxiedCommand) -> Bool {
-        attempts.values.contains { $0.keyed.contains(command) }
-    }
-
     func hasPassed(_ attempt: Attempt) -> Bool {
         attempt.commands.values.allSatisfy { known[$0]?.progress ?? .struck >= .passed }
     }

@@ -9,6 +9,7 @@ struct ReadFaults: Sendable {
     private var counts: [Substring: Int] = [:]
     /// The paths that `errors` has failed; nil unless it fails reads.
     private var failedOnce: Set<Substring>?
+    private var errorTurnsLeft = 0
     /// The paths of the fault `reads`.
     private var withheld: Set<Substring> = []
     /// Counts from the first read that `reads` fails.
@@ -19,7 +20,12 @@ struct ReadFaults: Sendable {
     /// How many entities the fault `reads` spares.
     var rareCount: Int { counts.values.count { $0 < Self.repeatedMin } }
 
-    mutating func failEachOnce(_ isFailing: Bool) { failedOnce = isFailing ? failedOnce ?? [] : nil }
+    mutating func failEachOnce(forTurns turns: Int) {
+        errorTurnsLeft = turns
+        failedOnce = turns > 0 ? failedOnce ?? [] : nil
+    }
+
+    mutating func noteTurn() { failEachOnce(forTurns: max(0, errorTurnsLeft - 1)) }
 
     mutating func failRepeated(_ isFailing: Bool) {
         withheld = isFailing ? Set(counts.filter { $0.value >= Self.repeatedMin }.keys) : []

@@ -3,7 +3,6 @@ struct RoleCoverage: Sendable {
     /// Why a role no longer waits for a strike.
     enum Obstacle: String, CaseIterable, Sendable {
         case time = "it did not fit into the time that was left. Raise --seconds"
-        case doubled = "it was put off, as earlier faults seemed to have doubled commands"
         case refusals = "too many commands in a row were refused or rejected. Let the test send some that commit"
         case tooManyRoles = "the run has too many roles. Run fewer tests at once"
     }

@@ -9,8 +9,9 @@ import HoldfastPrimitives
 /// between two faults, so that a long test can finish.
 ///
 /// It keeps these rules, which `ScheduleModelTests` checks:
-/// - A command waits if its role has not met a strike that it could take (`needs`).
-/// - No fault begins that could delay a call beyond the guide's limit (`fits`). This rule overrides the first.
+/// - A command waits if its role has not met a strike that it could take (`StrikeChoice.needs`).
+/// - No fault begins that could delay a call beyond the guide's limit (`Callers.canBear`). This rule overrides the
+///   first.
 /// - The time of the faults does not count against the test's limit (`isExcused`), and the faults come to an end.
 struct TestSchedule: Sendable {
     typealias Ticket = CommandGate.Ticket
@@ -40,10 +41,6 @@ struct TestSchedule: Sendable {
 
     /// How long a fault waits for something that may never come, such as the retry of an interrupted command.
     static let patience = Duration.seconds(5)
-    /// How long a turn waits for a caller that may have finished.
-    private static let turnTime = Duration.seconds(1)
-    /// How long a command is stalled before the kill, so that a server that responds first has done so.
-    private static let stallTime = Duration.seconds(1)
 
     private enum Phase: Equatable {
         /// No fault is in force, although callers may still be recovering.
@@ -61,80 +58,35 @@ struct TestSchedule: Sendable {
         case open(until: Duration)
     }
 
-    private struct Target {
-        let attempt: CommandGate.Attempt
-        let role: Role
-        let strike: Strike
-        let position: Int
-
-        var command: ProxiedCommand? { attempt.commands[position].flatMap { $0.key == nil ? nil : $0 } }
-    }
-
-    /// One fault, from its beginning until the callers have recovered.
-    private struct Episode {
-        let step: PlannedFault
-        let beganAt: Duration
-        var targets: [Target] = []
-        var hits: [(role: Role, strike: Strike)] = []
-        var lastHitAt = Duration.zero
-    }
-
-    private let settings: CrashTestSettings
-    private let hasServer: Bool
-    private let startedAt: Duration
+    /// How long a restarted server, or a caller that a fault has struck, may take to come back.
+    private let timeout: Duration
     private var now: Duration
     private var generator: RandomGenerator
     private var test = TestState.running
     private var phase = Phase.calm
     private var episode: Episode?
     private var pendingSteps: [Step] = []
+    private var hasActivity = false
 
     private var plan: TestPlan
-    private var gate = CommandGate()
-    private var budget: DelayBudget
-    private(set) var delay = CallDelay()
+    private var callers: Callers
+    private var withheld = WithheldCommands()
+    private(set) var server: ServerWatch
     private(set) var roles = RoleCoverage()
     private(set) var reads = ReadFaults()
-    /// How many attempts have had to wait in the whole run.
-    private(set) var heldCount = 0
-
-    /// How many callers should come back to the gate, and since when nothing has changed for them.
-    private var callersExpected = 0
-    private var quietSince: Duration
-    private var undisturbedSince: Duration
-    /// When a request last failed, or had been in flight for longer than a turn.
-    private var troubledAt = Duration.zero
-    /// False while a kill has shown for each role that it repeats its commands with their keys.
-    private var mayChangeKeys = false
-    private var hasActivity = false
-    private var readFailedAt: Duration?
-    private var readErrorTurnsLeft = 0
-
-    private var withheld: [ProxiedCommand: Target] = [:]
-    /// The commands whose `withheldAfterCommit` has had its whole time.
-    private var doubted: [ProxiedCommand: Role] = [:]
-
-    private var hasServerRequests = false
-    private var hasNativeServer = false
-    private var killedAt = Duration.zero
-    /// Whether no turn has ended since then.
-    private var isRetryAfterKill = false
-    /// Nil once the restarted server has sent a request.
-    private var restartedAt: Duration?
-    /// A test often sets up or checks data with a client that does not retry. So its own commands fail only if a fault
-    /// has waited in vain for those of its server.
-    private(set) var strikesTestInsteadOfServer = false
 
     init(_ settings: CrashTestSettings, impossible: Set<Fault>, at now: Duration) {
-        self.settings = settings
         self.now = now
-        hasServer = settings.workload?.server != nil
-        startedAt = now
-        quietSince = now
-        undisturbedSince = now
+        timeout = settings.timeout
         generator = RandomGenerator(seed: settings.seed)
         plan = TestPlan(settings, impossible: impossible, at: now)
-        budget = DelayBudget(hasServer: hasServer)
+        server = ServerWatch(exists: settings.workload?.server != nil, at: now)
+        callers = Callers(hasServer: server.exists, at: now)
+    }
+
+    private var gate: CommandGate { callers.gate }
+    private var choice: StrikeChoice {
+        StrikeChoice(plan: plan, roles: roles, callers: callers, isTestRunning: test == .running)
     }
 
     var coverage: Coverage { plan.coverage }
@@ -146,10 +98,7 @@ struct TestSchedule: Sendable {
     var isStalling: Bool { fault == .workload && (phase == .striking || phase == .killing) }
 
     private mutating func advance(to time: Duration) {
-        if isExcused {
-            delay.add(max(.zero, time - now))
-            undisturbedSince = time
-        }
+        if isExcused { callers.noteDelay(max(.zero, time - now), until: time) }
         now = max(now, time)
     }
 
@@ -159,24 +108,20 @@ struct TestSchedule: Sendable {
     mutating func noteArrival(of request: ProxiedRequest, at time: Duration) -> Ticket? {
         advance(to: time)
         if request.isOfServer { noteServerRequest(hasCommands: !request.commands.isEmpty) }
-        let isTarget =
-            request.isOfServer == hasServer || strikesTestInsteadOfServer || (request.isRead && !hasServerRequests)
-        guard isTarget, request.isRead || !request.commands.isEmpty else { return nil }
-        let attempt = gate.arrive(request.commands, at: now, delay: delay.total)
+        guard server.isTarget(request) else { return nil }
+        let attempt = callers.gate.arrive(request.commands, at: now, delay: callers.delay.total)
         if let role = attempt.role {
-            let spared: [Fault] = strikesTestInsteadOfServer ? [.workload, .doubt] : []
+            let spared: [Fault] = server.isReplacedByTest ? [.workload, .doubt] : []
             roles.add(role, faults: plan.faultsOfRoles.filter { !spared.contains($0) })
         }
-        let retries = request.commands.compactMapValues { withheld[$0]?.strike.response }
+        let retries = withheld.faults(for: request.commands)
         if let read = request.read {
-            gate.pass(attempt, with: reads.fails(read, at: now) ? [0: .unavailable] : [:])
+            callers.gate.pass(attempt, with: reads.fails(read, at: now) ? [0: .unavailable] : [:])
         } else if !retries.isEmpty {
-            gate.pass(attempt, with: retries)
+            callers.gate.pass(attempt, with: retries)
             noteWithheldRetry()
         } else if test == .over || gate.hasPassed(attempt) || !holds(attempt) {
-            gate.pass(attempt)
-        } else {
-            heldCount += 1
+            callers.gate.pass(attempt)
         }
         return attempt.ticket
     }
@@ -190,16 +135,12 @@ struct TestSchedule: Sendable {
     mutating func noteEnd(of ticket: Ticket, acknowledged: Set<Int>, isFailed: Bool, at time: Duration) {
         advance(to: time)
         guard let attempt = gate[ticket] else { return }
-        if acknowledged.count < max(1, attempt.commands.count) { troubledAt = now }
-        if attempt.role == nil, acknowledged.isEmpty, delay.isCounting { readFailedAt = now }
-        if gate.end(ticket, acknowledged: acknowledged, isByFault: episode != nil) {
-            delay.noteResponse()
-            if let role = attempt.role { roles.noteResponse(of: role) }
-            if attempt.role.flatMap({ roles[$0] })?.given.contains(.killAfterCommit) != true { mayChangeKeys = true }
-            quietSince = now
-        }
+        let keepsKeys = attempt.role.flatMap { roles[$0] }?.given.contains(.killAfterCommit) == true
+        let isNews = callers.noteEnd(
+            of: attempt, acknowledged: acknowledged, isByFault: episode != nil, keepsKeys: keepsKeys, at: now)
+        if isNews, let role = attempt.role { roles.noteResponse(of: role) }
         for (position, command) in attempt.commands where acknowledged.contains(position) {
-            guard let role = doubted.removeValue(forKey: command) else { continue }
+            guard let role = withheld.noteResponse(to: command) else { continue }
             roles.noteRetriesToTheEnd(of: role)
             plan.coverage.given[.withhold, default: []].insert(.unknownBeforeCommit)
         }
@@ -207,29 +148,18 @@ struct TestSchedule: Sendable {
             episode?.targets.contains(where: { $0.strike == strike }) == true
         else { return }
         if strike.response == nil ? !acknowledged.isEmpty : isFailed {
-            episode?.hits.append((role, strike))
-            episode?.lastHitAt = now
+            episode?.noteHit(of: role, by: strike, at: now)
         } else {
             roles.noteMiss(of: role)
-            for command in attempt.keyed { withheld[command] = nil }
+            withheld.remove(attempt.keyed)
         }
     }
 
     private mutating func noteServerRequest(hasCommands: Bool) {
-        if !hasServerRequests {
-            hasServerRequests = true
-            reads = ReadFaults()
-            budget.noteFirstStart(took: now - startedAt)
-            if !delay.isCounting { delay.noteFault(after: min(now - startedAt, DelayBudget.startMax)) }
-        }
-        if restartedAt.take() != nil {
-            delay.noteRestart(after: now - killedAt)
-            quietSince = now
-        }
-        if hasCommands, strikesTestInsteadOfServer {
-            strikesTestInsteadOfServer = false
-            roles = RoleCoverage()
-        }
+        let news = server.noteRequest(hasCommands: hasCommands, at: now)
+        callers.note(news, at: now)
+        if news.firstStart != nil { reads = ReadFaults() }
+        if news.endsReplacement { roles = RoleCoverage() }
     }
 
     /// In the first pass, the other callers advance only while the withheld commands are retried. Otherwise a caller
@@ -237,13 +167,13 @@ struct TestSchedule: Sendable {
     private mutating func noteWithheldRetry() {
         guard case .withholding(let until, _) = phase else { return }
         phase = .withholding(until: until, lastRetry: now)
-        releaseThoseWithoutNeeds()
+        for attempt in gate.waiting where choice.needs(of: attempt).isEmpty { callers.gate.release(attempt) }
     }
 
     private func holds(_ attempt: CommandGate.Attempt) -> Bool {
-        let needs = needs(of: attempt)
+        let needs = choice.needs(of: attempt)
         switch phase {
-        case .calm: return !needs.isEmpty || episode != nil || delay.isCounting || plan.dueSince != nil
+        case .calm: return !needs.isEmpty || episode != nil || callers.delay.isCounting || plan.dueSince != nil
         case .busy(let holdsAll): return !needs.isEmpty || holdsAll
         case .striking, .killing, .lagging: return true
         case .withholding: return !needs.isEmpty || plan.step.isInFirstPass
@@ -252,48 +182,27 @@ struct TestSchedule: Sendable {
         }
     }
 
-    /// The strikes that this attempt could take for its role, the most urgent first.
-    private func needs(of attempt: CommandGate.Attempt) -> [Strike] {
-        // Only a test whose server is killed must be able to retry for long, so that one command can take all errors.
-        let sparesErrors = !plan.faultsOfRoles.contains(.workload) && attempt.role.map(roles.hasHadEnoughErrors) == true
-        return wanted(by: attempt).filter { strike in
-            !gate.targets(of: strike, in: attempt).isEmpty && !(strike == .killAfterFirstAttempt && isRetryAfterKill)
-                && !(strike.fault == .errors && sparesErrors)
-        }
-    }
-
-    private func wanted(by attempt: CommandGate.Attempt) -> [Strike] {
-        let strikes = plan.allowed(of: attempt.role.map(roles.wanted) ?? [])
-        return test == .running ? strikes : strikes.filter(\.fault.isQuick)
-    }
-
-    private mutating func releaseThoseWithoutNeeds() {
-        for attempt in gate.waiting where needs(of: attempt).isEmpty { gate.release(attempt) }
-    }
-
     // MARK: Other events
 
     mutating func note(_ state: TestState) { test = state }
 
     mutating func noteActivity() { hasActivity = true }
 
-    /// The server has connected to a cluster port, so its commands may bypass the proxy.
-    mutating func noteNativeServer() { hasNativeServer = true }
+    /// The server has connected to a cluster port.
+    mutating func noteNativeServer() { server.isNative = true }
 
     mutating func noteInForce(at time: Duration) {
         advance(to: time)
         guard let step = episode?.step, let targets = episode?.targets, phase == .busy(holdsAll: true) else { return }
-        callersExpected = gate.waiting.count
-        quietSince = now
-        troubledAt = now
+        callers.noteInForce(at: now)
         switch step.fault {
         case .workload, .errors, .withhold, .doubt:
             phase = .striking
             for target in targets {
-                gate.release(target.attempt, with: target.strike, at: target.position)
-                if step.fault.isLong, let command = target.command { withheld[command] = target }
+                callers.gate.release(target.attempt, with: target.strike, at: target.position)
+                if step.fault.isLong { withheld.add(target) }
             }
-            gate.passOverWaiting()
+            callers.gate.passOverWaiting()
         case .lag where step.isInFirstPass && gate.hasWaiting:
             // A stale read needs only a few commands, and a short test has none to spare.
             phase = .lagging(turnsLeft: CallDelay.callLength - 1)
@@ -302,15 +211,15 @@ struct TestSchedule: Sendable {
             let end = now + .milliseconds(step.down)
             phase = .open(until: end)
             pendingSteps.append(.record(detail: "", until: end))
-            gate.releaseAll()
+            callers.gate.releaseAll()
         case .reads:
             reads.failRepeated(true)
             phase = .choosingReads(until: now + Self.patience)
-            gate.releaseAll()
+            callers.gate.releaseAll()
         default:
             // In the first pass, the other commands are kept for the next faults.
-            for attempt in gate.waiting.prefix(step.isInFirstPass ? 1 : .max) { gate.release(attempt) }
-            gate.passOverWaiting()
+            for attempt in gate.waiting.prefix(step.isInFirstPass ? 1 : .max) { callers.gate.release(attempt) }
+            callers.gate.passOverWaiting()
             phase = .busy(holdsAll: step.isInFirstPass)
         }
     }
@@ -324,12 +233,8 @@ struct TestSchedule: Sendable {
     /// The server's connections have closed, or it has survived.
     mutating func noteKill(at time: Duration) {
         advance(to: time)
-        callersExpected = max(callersExpected, gate.waiting.count)
-        killedAt = now
-        isRetryAfterKill = true
-        gate.stopAwaiting()
-        // The calls begin again, and commands with new keys would count as further turns.
-        if mayChangeKeys { delay.repeatTurns() }
+        server.noteKill(at: now)
+        callers.noteKill()
         phase = .busy(holdsAll: true)
     }
 
@@ -337,18 +242,17 @@ struct TestSchedule: Sendable {
     mutating func noteRestart(hasDied: Bool, at time: Duration) {
         advance(to: time)
         if hasDied { recordHits(until: nil) } else { plan.impossible.insert(.workload) }
-        if hasDied, hasServerRequests { restartedAt = now }
+        if hasDied { server.noteRestart(at: now) }
         calmDown()
     }
 
     // MARK: Steps
 
-    /// - Parameter doubled: the commands that seem to have been sent again with another key.
-    mutating func next(at time: Duration, doubled: () -> [ProxiedCommand]) -> Step {
+    mutating func next(at time: Duration) -> Step {
         advance(to: time)
         if pendingSteps.isEmpty {
             // It may add steps that come before the one that it returns.
-            let last = step(doubled: doubled)
+            let last = step()
             pendingSteps.append(last)
         }
         return pendingSteps.removeFirst()
@@ -359,16 +263,16 @@ struct TestSchedule: Sendable {
         test = .over
         phase = .calm
         episode = nil
-        withheld = [:]
-        reads.failEachOnce(false)
+        withheld.removeAll()
+        reads.failEachOnce(forTurns: 0)
         reads.failRepeated(false)
-        gate.releaseAll()
+        callers.gate.releaseAll()
     }
 
-    private mutating func step(doubled: () -> [ProxiedCommand]) -> Step {
+    private mutating func step() -> Step {
         guard test != .over else { return endEarly() }
         switch phase {
-        case .calm: return decide(doubled: doubled)
+        case .calm: return decide()
         case .busy, .killing: return .wait
         case .striking: return followStrikes()
         case .withholding(let until, let lastRetry): return followWithholding(until: until, lastRetry: lastRetry)
@@ -395,36 +299,38 @@ struct TestSchedule: Sendable {
 
     // MARK: Between two faults
 
-    private mutating func decide(doubled: () -> [ProxiedCommand]) -> Step {
+    private mutating func decide() -> Step {
         // A server that responds first can outlast its test, so its waiting commands still get the quick faults.
         guard test == .running || gate.hasWaiting else {
-            return gate.awaitsResponse && now - quietSince < Self.patience ? .wait : .finish
+            return gate.awaitsResponse && now - callers.quietSince < Self.patience ? .wait : .finish
         }
         guard haveCallersRecovered else { return .wait }
         endEpisode()
         let wasDue = plan.dueSince != nil
-        plan.update(at: now, undisturbedSince: undisturbedSince, roleCount: roles.entries.count, reads: reads)
+        plan.update(at: now, undisturbedSince: callers.undisturbedSince, roleCount: roles.entries.count, reads: reads)
         if !wasDue, plan.dueSince != nil, !plan.step.isInFirstPass, plan.step.fault.strikesRoles {
             // Nobody knows how many callers there are, so the fault takes all that come within a turn.
-            callersExpected = .max
-            quietSince = now
+            callers.expected = .max
+            callers.quietSince = now
             return .wait
         }
         guard gate.hasWaiting else { return decideWithoutCommand() }
-        endTurn()
-        dropHopelessStrikes(doubled: doubled)
+        callers.endTurn()
+        dropStrikesWithoutTime()
         let waiting = gate.waiting
-        if waiting.contains(where: { !wanted(by: $0).isEmpty }) { plan.noteWant() }
+        if waiting.contains(where: { !choice.wanted(by: $0).isEmpty }) { plan.noteWant() }
         if test == .running, plan.canBegin, plan.step.fault.strikesRoles, !plan.step.isInFirstPass {
             let strikes = plan.strikesOfLaterPass
             for role in waiting.compactMap(\.role) { roles.want(strikes, of: role) }
             plan.noteWant()
             plan.finishStep(isTried: true)
         }
-        let targets = chooseTargets(among: waiting)
+        let targets = choice.targets(using: &generator)
         if let fault = targets.first?.strike.fault { return begin(plan.step(for: fault), at: targets) }
         let isPossible = test == .running || (plan.step.isInFirstPass && plan.step.fault.isQuick)
-        if isPossible, plan.canBegin, !plan.step.fault.strikesRoles, fits(plan.step.fault) { return begin(plan.step) }
+        if isPossible, plan.canBegin, !plan.step.fault.strikesRoles, callers.canBear(plan.step.fault) {
+            return begin(plan.step)
+        }
         releaseTurn()
         return test == .running ? .wait : .finish
     }
@@ -433,129 +339,59 @@ struct TestSchedule: Sendable {
     private mutating func decideWithoutCommand() -> Step {
         guard let dueSince = plan.dueSince else { return .wait }
         let fault = plan.step.fault
-        let isBypassed = (!hasServer || hasNativeServer) && roles.entries.isEmpty && !fault.needsHTTPCommands
-        guard isBypassed || now - max(dueSince, quietSince) >= Self.patience else {
+        let isBypassed = (!server.exists || server.isNative) && roles.entries.isEmpty && !fault.needsHTTPCommands
+        guard isBypassed || now - max(dueSince, callers.quietSince) >= Self.patience else {
             hasActivity = false
             return .wait
         }
         guard hasActivity else { return .watchActivity }
         if fault.strikesRoles, fault != .workload {
-            if hasServer, roles.entries.isEmpty, !strikesTestInsteadOfServer {
-                strikesTestInsteadOfServer = true
-                quietSince = now
+            if server.exists, roles.entries.isEmpty, !server.isReplacedByTest {
+                server.isReplacedByTest = true
+                callers.quietSince = now
             } else {
                 plan.finishStep(isTried: true)
             }
             return .wait
         }
-        if !fits(fault) {
-            guard now - undisturbedSince >= NemesisPlan.pause else { return .wait }
-            delay.reset()
+        if !callers.canBear(fault) {
+            guard now - callers.undisturbedSince >= NemesisPlan.pause else { return .wait }
+            callers.forgetDelay()
         }
         let step = plan.step
         if fault == .workload { plan.finishStep(isTried: true) }
         return begin(step)
     }
 
-    /// Whether a caller may be about to repeat a read that has failed.
-    private var isReaderAway: Bool { readFailedAt.map { now - $0 < NemesisPlan.pause } ?? false }
-
     private var haveCallersRecovered: Bool {
-        if let restartedAt, now - restartedAt < settings.timeout { return false }
-        let isMissing = gate.awaitsResponse || gate.hasInterrupted || isReaderAway
-        guard gate.hasWaiting else { return episode == nil || !isMissing || now - quietSince >= settings.timeout }
-        let quiet = now - quietSince
-        let count = gate.waiting.count
-        if count >= callersExpected, !gate.awaitsResponse {
-            // A caller that returns from a pause must not be taken for another one that is in the middle of its call.
-            if count >= gate.callersMax { return true }
-            if !isReaderAway, gate.dropped.isEmpty {
-                return !(delay.isCounting && gate.isTurnComplete) || quiet >= Self.turnTime / 2
-            }
-        }
-        guard isMissing, delay.longest < budget.delayMax else { return quiet >= Self.turnTime }
-        return quiet >= (gate.awaitsResponse ? Self.patience : NemesisPlan.pause)
+        if let restartedAt = server.restartedAt, now - restartedAt < timeout { return false }
+        return callers.haveRecovered(at: now, patience: episode == nil ? .zero : timeout)
     }
 
     private mutating func endEpisode() {
-        restartedAt = nil
-        guard let ended = episode.take(), ended.step.fault.isQuick else { return }
-        // Only a caller whose command has failed comes back as soon as it can.
-        guard !ended.step.fault.strikesRoles || ended.hits.contains(where: { $0.strike.response != nil }) else {
-            return
-        }
-        budget.noteRecovery(from: ended.step.fault, took: now - ended.beganAt)
-    }
-
-    private mutating func endTurn() {
-        if !gate.dropped.isEmpty {
-            gate.forgetDropped()
-            mayChangeKeys = true
-            delay.repeatTurns()
-        }
-        if gate.isTurnComplete, delay.hasResponse, let arrival = gate.waiting.map(\.delayAtArrival).min() {
-            delay.endTurn(nextArrivedAt: arrival)
-            isRetryAfterKill = false
-        }
-        gate.stopAwaiting()
+        server.stopAwaitingRestart()
+        guard let ended = episode.take(), ended.showsRecovery else { return }
+        callers.budget.noteRecovery(from: ended.step.fault, took: now - ended.beganAt)
     }
 
     private mutating func releaseTurn() {
-        callersExpected = gate.waiting.count
-        quietSince = now
-        gate.releaseAll()
+        callers.releaseTurn(at: now)
         plan.noteTurn()
-        readErrorTurnsLeft = max(0, readErrorTurnsLeft - 1)
-        if readErrorTurnsLeft == 0 { reads.failEachOnce(false) }
+        reads.noteTurn()
     }
 
-    private mutating func dropHopelessStrikes(doubled: () -> [ProxiedCommand]) {
-        var doubledRoles: Set<Role>?
+    private mutating func dropStrikesWithoutTime() {
         for role in Set(gate.waiting.compactMap(\.role)) {
             roles.drop(of: role, for: .time) { [plan, now] in $0.fault.isLong && !plan.hasTime(for: $0.fault, at: now) }
-            guard let entry = roles[role] else { continue }
-            // If its commands are doubled already, `withhold` would only delay the verdict by minutes.
-            if !plan.isNamed, entry.obstacles[.withhold] == nil, entry.missed.contains(where: { $0.fault == .withhold })
-            {
-                doubledRoles = doubledRoles ?? Set(doubled().filter { !gate.isInProgress($0) }.map { Role(of: $0) })
-                if doubledRoles?.contains(role) == true {
-                    roles.drop(of: role, for: .doubled) { $0.fault == .withhold }
-                }
-            }
             for (fault, obstacle) in roles[role]?.obstacles ?? [:] { plan.coverage.skipped[fault] = obstacle.rawValue }
         }
     }
 
-    /// Chooses the most urgent strike, and all attempts that can share it. The quick strikes come before the long ones.
-    private mutating func chooseTargets(among waiting: [CommandGate.Attempt]) -> [Target] {
-        let choices = waiting.map { needs(of: $0).first { fits($0.fault) } }
-        let strikes = choices.compactMap { $0 }
-        guard let first = strikes.filter(\.fault.isQuick).min() ?? strikes.min() else { return [] }
-        var targets: [Target] = []
-        for (attempt, choice) in zip(waiting, choices) where choice?.fault == first.fault {
-            guard let role = attempt.role else { continue }
-            var strike = choice == first ? first : nil
-            if first.fault.isLong {
-                // Concurrent callers of one role get different responses.
-                strike = (needs(of: attempt) + Strike.allCases).first { strike in
-                    strike.fault == first.fault && !gate.targets(of: strike, in: attempt).isEmpty
-                        && !targets.contains { $0.role == role && $0.strike == strike }
-                }
-            }
-            guard let strike, let position = gate.targets(of: strike, in: attempt).randomElement(using: &generator)
-            else { continue }
-            targets.append(Target(attempt: attempt, role: role, strike: strike, position: position))
-        }
-        return targets
-    }
-
-    private func fits(_ fault: Fault) -> Bool { budget.allows(fault, after: delay.longest) }
-
-    private mutating func begin(_ step: PlannedFault, at targets: [Target] = []) -> Step {
-        episode = Episode(step: step, beganAt: now, targets: targets)
+    private mutating func begin(_ step: PlannedFault, at targets: [Episode.Target] = []) -> Step {
+        episode = Episode(step, at: now, targets: targets)
         phase = .busy(holdsAll: true)
         hasActivity = false
-        delay.noteFault()
+        callers.noteFault()
         if !step.fault.strikesRoles { plan.noteBeginning() }
         return .begin(step)
     }
@@ -566,23 +402,19 @@ struct TestSchedule: Sendable {
         guard let episode else { return .wait }
         if gate.inFlight.contains(where: { $0.strike != nil }), now - episode.beganAt < Self.patience { return .wait }
         guard !episode.hits.isEmpty || episode.targets.isEmpty else {
-            withheld = [:]
+            withheld.removeAll()
             calmDown()
             return .wait
         }
         switch episode.step.fault {
         case .workload:
-            // After a response, the kill comes at a random point of what the server does next.
-            let isStalled = episode.hits.contains { $0.strike.response != nil }
-            let time = isStalled ? Self.stallTime : .milliseconds(episode.step.choices % 100)
-            guard now - episode.lastHitAt >= time else { return .wait }
-            if !isStalled { endTurn() }
+            guard now >= episode.killTime else { return .wait }
+            if !episode.hasFailedCommand { callers.endTurn() }
             phase = .killing
             return .killServer(episode.step)
         case .errors:
             // The reads of the next call fail too.
-            reads.failEachOnce(true)
-            readErrorTurnsLeft = CallDelay.callLength
+            reads.failEachOnce(forTurns: CallDelay.callLength)
             recordHits(until: nil)
             calmDown()
         default:
@@ -597,34 +429,30 @@ struct TestSchedule: Sendable {
         guard let episode else { return }
         roles.note(episode.hits)
         plan.coverage.given[episode.step.fault, default: []].formUnion(episode.hits.compactMap(\.strike.response))
-        let others = Set(episode.hits.map(\.role)).count - 1
-        let detail = episode.hits.first.map { role, strike in
-            ", \(strike.text): \(role.text)" + (others > 0 ? " and \(others) more" : "")
-        }
-        pendingSteps.append(.record(detail: detail ?? "", until: end))
+        pendingSteps.append(.record(detail: episode.detail, until: end))
     }
 
     private mutating func followWithholding(until end: Duration, lastRetry: Duration) -> Step {
         let isAbandoned = gate.hasWaiting && now - lastRetry >= NemesisPlan.pause
         guard now >= end || isAbandoned else { return .wait }
-        callersExpected = gate.waiting.count
-        for (command, target) in withheld where now >= end {
-            gate.expect([command], as: target.role)
-            callersExpected += 1
-            if target.strike == .withheldAfterCommit { doubted[command] = target.role }
+        callers.expected = gate.waiting.count
+        for (command, role) in now >= end ? withheld.expire() : [:] {
+            callers.gate.expect([command], as: role)
+            callers.expected += 1
         }
-        withheld = [:]
+        withheld.removeAll()
         calmDown()
         return .heal
     }
 
     private mutating func followLag(turnsLeft: Int) -> Step {
-        let isCut = gate.waiting.contains { !needs(of: $0).isEmpty }
-        let isSilent = !gate.hasWaiting && now - quietSince >= (gate.awaitsResponse ? Self.patience : NemesisPlan.pause)
+        let isCut = gate.waiting.contains { !choice.needs(of: $0).isEmpty }
+        let isSilent =
+            !gate.hasWaiting && now - callers.quietSince >= (gate.awaitsResponse ? Self.patience : NemesisPlan.pause)
         if !isCut, !isSilent, test == .running {
             guard gate.hasWaiting, haveCallersRecovered else { return .wait }
-            endTurn()
-            if turnsLeft > 0, fits(.lag) {
+            callers.endTurn()
+            if turnsLeft > 0, callers.canBear(.lag) {
                 phase = .lagging(turnsLeft: turnsLeft - 1)
                 releaseTurn()
                 return .wait
@@ -636,21 +464,15 @@ struct TestSchedule: Sendable {
 
     /// Only a command that its role needs waits here. It ends the fault, which then comes again later.
     private mutating func followOpenFault(until end: Duration) -> Step {
-        if gate.inFlight.contains(where: { now - $0.sentAt > Self.turnTime }) { troubledAt = now }
-        if fault == .away, now - troubledAt >= Self.patience {
-            // The callers have got around the silent node.
-            delay.reset()
-            delay.noteFault()
-            gate.forgetDropped()
-        }
+        callers.watchOpenFault(isNodeAway: fault == .away, at: now)
         // Once the test has passed, a silent node matters only to a server that still waits for a response.
         let isDone = test == .passed && (fault == .lag || (fault == .away && !isAnybodyStuck))
         guard now >= end || isDone || gate.hasWaiting else { return .wait }
-        callersExpected = 0
+        callers.expected = 0
         return endPlannedFault(isCut: now < end && !isDone)
     }
 
-    private var isAnybodyStuck: Bool { !gate.inFlight.isEmpty || gate.hasInterrupted || isReaderAway }
+    private var isAnybodyStuck: Bool { callers.isAnybodyStuck(at: now) }
 
     private mutating func endPlannedFault(isCut: Bool) -> Step {
         if isCut {
@@ -665,7 +487,7 @@ struct TestSchedule: Sendable {
 
     private mutating func calmDown() {
         phase = .calm
-        quietSince = now
-        delay.noteFault()
+        callers.quietSince = now
+        callers.noteFault()
     }
 }

@@ -41,7 +41,8 @@ package struct ShellLoad: CrashLoad {
         report.operations = record.timeline.intervals.reduce(0) { $0 + $1.answered }
         report.operationsPerSecond = report.seconds > 0 ? Double(report.operations) / report.seconds : 0
         var part = WorkloadReport(
-            command: workload.settings.command, isTest: workload.settings.isTest, run: result,
+            command: workload.settings.command, isTest: workload.settings.isTest, isManual: test.settings.isManual,
+            run: result,
             requestsFailed: record.calls - report.operations, receipts: record.receipts.count,
             hasMetFault: outcomes.values.contains { $0 != .nothing })
         part.hasSentAnything = hasSentAnything
@@ -58,7 +59,7 @@ package struct ShellLoad: CrashLoad {
             part.commands = max(journals.commands, part.receipts)
         }
         // A role that first comes after the test is listed too, but not one of the check.
-        if let schedule = test.fleet.proxy?.schedule, !schedule.strikesTestInsteadOfServer {
+        if let schedule = test.fleet.proxy?.schedule, !schedule.server.isReplacedByTest {
             report.roles = RoleReport(schedule.roles)
         }
         if let command = workload.settings.check {
@@ -74,10 +75,8 @@ package struct ShellLoad: CrashLoad {
         part.isServerSilent = await workload.isServerSilent
         // The server may have repeated some since the test's end.
         let latest = test.fleet.proxy?.record ?? record
-        part.unanswered = UnansweredReport(latest.unanswered, folders: folders)
+        part.unanswered = UnansweredReport(latest.unanswered, receipts: latest.receipts, folders: folders)
         part.rejected = latest.rejections.groups
-        report.reusedKeys = latest.reusedKeys
-        report.outlastedWindows = latest.windows.findings
         do { try part.unanswered?.write(in: test.settings.folder) } catch {
             report.notes.append("the list of commands without a response could not be written: \(error)")
         }

@@ -35,6 +35,7 @@ actor ShellWorkload {
     /// These two are nil before the start, and while a fault has killed them.
     private var job: ShellJob?
     private var server: ShellJob?
+    private var isServerPaused = false
     private var deadline: ContinuousClock.Instant?
     /// The time for which faults have held the test up. It does not count against the time limit.
     private var excusedTime = Duration.zero
@@ -93,6 +94,12 @@ actor ShellWorkload {
         guard hasCallers, let running = settings.isTest ? server.take() : job.take() else { return false }
         await running.kill()
         return true
+    }
+
+    func pauseServer(_ isPaused: Bool) {
+        guard isPaused != isServerPaused else { return }
+        isServerPaused = isPaused
+        if isPaused { server?.pause() } else { server?.resume() }
     }
 
     // MARK: Activity
@@ -242,12 +249,13 @@ actor ShellWorkload {
 
     private func begin(_ command: String, log: String, isServer: Bool = false) throws(ChildError) -> ShellJob {
         let ports = isServer ? fleet.serverPorts : fleet.httpPorts
-        let environment = [
+        var environment = [
             "HOLDFAST_URLS": ports.map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
             "HOLDFAST_CONNECT": (isServer ? fleet.serverAddresses : fleet.addresses).joined(separator: ","),
             // The user's certificates are for another cluster. An empty variable counts as not set.
             "HOLDFAST_TLS_CA": "", "HOLDFAST_TLS_CERTIFICATE": "", "HOLDFAST_TLS_KEY": "",
         ]
+        environment["HOLDFAST_CONTROL"] = fleet.controlPort.map { "http://127.0.0.1:\($0)" }
         return try ShellJob(command, environment: environment, logFile: "\(run.folder)/\(log)")
     }
 
@@ -270,9 +278,9 @@ actor ShellWorkload {
     private static func lastLines(of path: String) -> [String] {
         guard let file = FileHandle(forReadingAtPath: path), let size = try? file.seekToEnd() else { return [] }
         defer { try? file.close() }
-        try? file.seek(toOffset: size - min(size, 4_096))
+        try? file.seek(toOffset: size - min(size, 16_384))
         let text = String(decoding: (try? file.readToEnd()) ?? Data(), as: UTF8.self)
-        return text.split(whereSeparator: \.isNewline).suffix(10).map(String.init)
+        return text.split(whereSeparator: \.isNewline).suffix(50).map(String.init)
     }
 
     private static func tooLong(_ limit: Duration, raise option: String) -> String {

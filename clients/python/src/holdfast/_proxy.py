@@ -2,44 +2,74 @@
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import http.client
 import http.server
 import json
 import re
 import threading
-from collections.abc import Sequence
+import uuid
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple, get_args
 from urllib.parse import unquote
 
 # Longer than a node keeps a request or an event stream waiting.
 _SILENCE_SECONDS = 120
 _FIELDS_OF_A_CONNECTION = ("connection", "expect", "transfer-encoding")
+_COMMITTED = (200, 202)
 
-# The kind, id and key.
-_Command = tuple[str, str, str | None]
+_Fault = Literal[
+    "unavailable", "unknown-before-commit", "unknown-after-commit", "broken-before-commit", "broken-after-commit"
+]
+
+
+class _Command(NamedTuple):
+    kind: str
+    id: str
+    name: str
+    key: str | None
 
 
 @dataclass(frozen=True)
-class _Fault:
-    # None breaks the connection.
-    status: int | None
-    reaches_node: bool
-    with_retries: bool
+class _Choice:
+    fault: _Fault
+    command: str | None = None
+    id: str | None = None
+    retries: bool = False
+    then: Callable[[], object] | None = None
+
+    @property
+    def follows_commit(self) -> bool:
+        return self.fault.endswith("after-commit")
+
+    @property
+    def status(self) -> int | None:
+        """None breaks the connection."""
+        return None if self.fault.startswith("broken") else 503 if self.fault == "unavailable" else 504
+
+    def matches(self, command: _Command) -> bool:
+        return self.command in (None, command.name) and self.id in (None, command.id)
+
+    def __str__(self) -> str:
+        return self.fault + (f" for {self.command!r}" if self.command else "") + (f" on {self.id!r}" if self.id else "")
+
+
+class _Strike(NamedTuple):
+    choice: _Choice
+    # Of the commands that fail, in their request.
+    positions: list[int]
 
 
 class LocalProxy:
-    """Passes the requests for its `urls` to the nodes. Each fault takes the next command or batch with commands.
-
-    `with_retries`: repetitions under the same key fail too, until `heal`. Otherwise a client's retry hides the fault.
-    """
+    """Passes the requests for its `urls` to the nodes, and fails commands as `crash-test --faults manual` does."""
 
     def __init__(self, node_urls: Sequence[str]) -> None:
         self._lock = threading.Lock()
-        self._waiting: collections.deque[_Fault] = collections.deque()
-        self._lasting: dict[_Command, _Fault] = {}
+        self._armed: list[_Choice] = []
+        self._lasting: dict[_Command, _Choice] = {}
+        # What the test has asked for in vain.
+        self._problems: list[str] = []
         self._routes: dict[str, Any] = {}
         self._servers = [_Server(self, url) for url in node_urls]
         self.urls = [f"http://127.0.0.1:{server.server_port}" for server in self._servers]
@@ -48,40 +78,64 @@ class LocalProxy:
         for server in self._servers:
             threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
 
-    def drop_next_answer(self, *, reaches_node: bool = True, with_retries: bool = False) -> None:
-        """The node executes the command, unless `reaches_node` is false. Then the connection breaks."""
-        self._waiting.append(_Fault(None, reaches_node, with_retries))
-
-    def answer_next_with(
-        self, status: Literal[503, 504], *, reaches_node: bool | None = None, with_retries: bool = False
+    def fail_next_command(
+        self,
+        fault: _Fault,
+        *,
+        command: str | None = None,
+        id: str | int | uuid.UUID | None = None,
+        retries: bool = False,
+        then: Callable[[], object] | None = None,
     ) -> None:
-        """With 504, the node executes the command, unless `reaches_node` is false. With 503, it never does."""
-        if status not in (503, 504):
-            raise ValueError(f"the status must be 503 or 504, not {status!r}")
-        if status == 503 and reaches_node:
-            raise ValueError("503 says that nothing happened, so the command cannot reach the node: use 504")
-        self._waiting.append(_Fault(status, status == 504 if reaches_node is None else reaches_node, with_retries))
+        """Fails the next command that has this name and ID. The test fails at its end if there was none.
+
+        `retries`: repetitions under the same key fail too, until `heal`. Otherwise a client's retry hides the fault.
+        `then`: runs in another thread before the sender learns of the failure, as in `then=node.kill`.
+        """
+        if fault not in get_args(_Fault):
+            raise ValueError(f"the fault must be one of {', '.join(get_args(_Fault))}, not {fault!r}")
+        if then is not None and not callable(then):
+            raise TypeError(f"then must be a function, such as node.kill, not {then!r}")
+        with self._lock:
+            self._armed.append(_Choice(fault, command, None if id is None else str(id), retries, then))
 
     def heal(self) -> None:
-        """Ends all faults, also those that have not struck yet."""
+        """Ends the faults of commands."""
         with self._lock:
-            self._waiting.clear()
+            for choice in self._armed:
+                self._problems.append(f"{choice} met no command{' that committed' if choice.follows_commit else ''}")
+            self._armed.clear()
             self._lasting.clear()
 
-    def _close(self) -> None:
+    def _close(self) -> list[str]:
+        """Returns what the test has asked for in vain."""
         for server in self._servers:
             server.shutdown()
             server.server_close()
+        self.heal()
+        return self._problems
 
-    def _take_fault(self, commands: Sequence[_Command]) -> _Fault | None:
+    def _strike(self, commands: dict[int, _Command], have_committed: bool) -> _Strike | None:
+        """Is asked before a request goes to the node. If nothing fails, it is asked again with what has committed."""
         with self._lock:
-            fault = next((self._lasting[command] for command in commands if command in self._lasting), None)
-            if not fault and commands and self._waiting:
-                fault = self._waiting.popleft()
-                if fault.with_retries:
-                    self._lasting |= {(kind, id, key): fault for kind, id, key in commands if key is not None}
-            self.failures += fault is not None
-            return fault
+            positions = [position for position, command in commands.items() if command in self._lasting]
+            choices = [self._lasting[commands[position]] for position in positions]
+            choices += [choice for choice in self._armed if any(map(choice.matches, commands.values()))]
+            if not choices or (choice := choices[0]).follows_commit != have_committed:
+                return None
+            self.failures += 1
+            if positions:
+                return _Strike(choice, positions)
+            self._armed.remove(choice)
+            struck = {position: command for position, command in commands.items() if choice.matches(command)}
+            if choice.retries:
+                self._lasting |= {command: choice for command in struck.values() if command.key is not None}
+        try:
+            if choice.then:
+                choice.then()
+        except Exception as error:
+            self._problems.append(f"what was to follow {choice} has raised {error!r}")
+        return _Strike(choice, list(struck))
 
     def _is_query(self, kind: str, name: str, node: http.client.HTTPConnection) -> bool:
         """A query by POST looks like a command, but only queries also take GET."""
@@ -111,15 +165,13 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             body = self._read_body()
             # A node that is down must not use up a fault.
             node.connect()
-            items = self._items(body, node)
-            fault = self.server.proxy._take_fault([item for item in items if item])
-            if not fault:
-                self._pass_on(self._forward(body, node))
+            if commands := self._commands(body, node):
+                self._pass_or_fail(body, commands, node)
                 return
-            if fault.reaches_node:
-                self._forward(body, node).read()
-            if fault.status:
-                self._fail(fault.status, items)
+            answer = self._forward(body, node)
+            self._send_head(answer.status, answer.getheaders())
+            while chunk := answer.read1(1 << 16):
+                self.wfile.write(chunk)
 
     def do_GET(self) -> None:
         self.do_POST()
@@ -137,39 +189,68 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         http.client.parse_headers(self.rfile)
         return body
 
-    def _items(self, body: bytes, node: http.client.HTTPConnection) -> list[_Command | None]:
-        """The request's commands, with None for each read in a batch."""
-        if self.path.partition("?")[0] == "/v1/batch":
+    @property
+    def _is_batch(self) -> bool:
+        return self.path.partition("?")[0] == "/v1/batch"
+
+    def _commands(self, body: bytes, node: http.client.HTTPConnection) -> dict[int, _Command]:
+        """By their positions in the request."""
+        key = self.headers.get("Idempotency-Key")
+        if self._is_batch or self.path.partition("?")[0] == "/v1/atomic":
             with contextlib.suppress(ValueError, LookupError, TypeError):
-                items = json.loads(body)["requests"]
-                return [(each["kind"], each["id"], each.get("key")) if "command" in each else None for each in items]
-        if self.path.partition("?")[0] == "/v1/atomic":
-            with contextlib.suppress(ValueError, LookupError, TypeError):
-                request, key = json.loads(body), self.headers.get("Idempotency-Key")
-                return [(request["kind"], each["id"], key) for each in request["commands"] if "command" in each]
+                request = json.loads(body)
+                # The commands of an atomic request share its kind and key.
+                shared = {"key": None} if self._is_batch else {"kind": request["kind"], "key": key}
+                items = [shared | item for item in request["requests" if self._is_batch else "commands"]]
+                return {
+                    position: _Command(item["kind"], item["id"], item["command"], item["key"])
+                    for position, item in enumerate(items)
+                    if "command" in item
+                }
         route = re.match(r"/v1/entities/([^/?]+)/([^/?]+)/?([^?]*)", self.path)
         if not route or self.command == "GET" or self.server.proxy._is_query(route[1], route[3], node):
-            return []
-        return [(route[1], unquote(route[2]), self.headers.get("Idempotency-Key"))]
+            return {}
+        return {0: _Command(route[1], unquote(route[2]), "erase" if self.command == "DELETE" else route[3], key)}
+
+    def _pass_or_fail(self, body: bytes, commands: dict[int, _Command], node: http.client.HTTPConnection) -> None:
+        """In a batch, a status fails only the commands that the fault has struck."""
+        if strike := self.server.proxy._strike(commands, have_committed=False):
+            if not (self._is_batch and strike.choice.status):
+                self._fail(strike.choice.status)
+                return
+            others = [item for at, item in enumerate(json.loads(body)["requests"]) if at not in strike.positions]
+            body = json.dumps({"requests": others}).encode()
+        answer = self._forward(body, node)
+        content = answer.read()
+        results = json.loads(content)["results"] if self._is_batch and answer.status == 200 else None
+        if not strike:
+            statuses = {at: results[at]["status"] if results else answer.status for at in commands}
+            committed = {at: command for at, command in commands.items() if statuses[at] in _COMMITTED}
+            strike = self.server.proxy._strike(committed, have_committed=True)
+        if not strike:
+            self._respond(answer.status, answer.getheaders(), content)
+        elif results is None or not (status := strike.choice.status):
+            self._fail(strike.choice.status)
+        else:
+            for at in strike.positions:
+                results[at : at + strike.choice.follows_commit] = [{"status": status, "body": _error(status)}]
+            self._respond(200, answer.getheaders(), json.dumps({"results": results}).encode())
 
     def _forward(self, body: bytes, node: http.client.HTTPConnection) -> http.client.HTTPResponse:
-        fields = {name: value for name, value in self.headers.items() if name.lower() not in _FIELDS_OF_A_CONNECTION}
+        left_out = (*_FIELDS_OF_A_CONNECTION, "content-length")
+        fields = {name: value for name, value in self.headers.items() if name.lower() not in left_out}
         node.request(self.command, self.path, body or None, fields)
         return node.getresponse()
 
-    def _pass_on(self, answer: http.client.HTTPResponse) -> None:
-        self._send_head(answer.status, answer.getheaders())
-        while chunk := answer.read1(1 << 16):
-            self.wfile.write(chunk)
+    def _fail(self, status: int | None) -> None:
+        """Without a status, the connection ends without a response."""
+        if status:
+            fields = [("Content-Type", "application/json"), *([("Retry-After", "1")] if status == 503 else [])]
+            self._respond(status, fields, json.dumps(_error(status)).encode())
 
-    def _fail(self, status: int, items: Sequence[_Command | None]) -> None:
-        document = _error(status)
-        if self.path.partition("?")[0] == "/v1/batch":
-            statuses = [status if item else 503 for item in items]
-            status, document = 200, {"results": [{"status": each, "body": _error(each)} for each in statuses]}
-        body = json.dumps(document).encode()
-        fields = [("Content-Type", "application/json"), ("Content-Length", str(len(body)))]
-        self._send_head(status, [*fields, ("Retry-After", "1")] if status == 503 else fields)
+    def _respond(self, status: int, fields: Sequence[tuple[str, str]], body: bytes) -> None:
+        kept = [(name, value) for name, value in fields if name.lower() != "content-length"]
+        self._send_head(status, [*kept, ("Content-Length", str(len(body)))])
         self.wfile.write(body)
 
     def _send_head(self, status: int, fields: Sequence[tuple[str, str]]) -> None:

@@ -1,9 +1,10 @@
-"""Nodes on this machine for tests, which can kill, pause and restart them, and take their answers away."""
+"""Nodes on this machine for tests, which can kill, pause and restart them, and fail the commands that they get."""
 
 from __future__ import annotations
 
 import contextlib
 import http.client
+import json
 import os
 import shutil
 import signal
@@ -11,6 +12,7 @@ import socket
 import subprocess
 import sysconfig
 import time
+import uuid
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
@@ -85,7 +87,7 @@ class LocalNode:
         """Kills the node if it runs, and starts it. If each shard has a majority then, it waits until that serves."""
         self.kill()
         self._start()
-        running = [node for node in self._cluster.nodes if node._process and not node._is_paused]
+        running = self._cluster._running_nodes()
         away = len(self._cluster.nodes) - len(running)
         # Also in a larger cluster, a shard has only three replicas.
         if away <= 1 and away < len(running):
@@ -182,24 +184,62 @@ class LocalCluster:
 
     def __enter__(self) -> Self:
         try:
-            for node in self.nodes:
-                node._start()
-            for node in self.nodes:
-                node._wait_until_ready()
-            self.wait_until_settled()
-        except BaseException:
-            self.__exit__()
+            self.heal()
+        except BaseException as error:
+            self.__exit__(type(error))
             raise
         return self
 
-    def __exit__(self, *_: object) -> None:
-        if self._proxy:
-            self._proxy._close()
-            self._proxy = None
+    def __exit__(self, error_type: object = None, *_: object) -> None:
+        problems = self._proxy._close() if self._proxy else []
+        self._proxy = None
         for node in self.nodes:
             node._end()
             node._port.release()
             node._http_port.release()
+        if problems and not error_type:
+            raise AssertionError(f"the test has not met its faults through proxy.urls: {'; '.join(problems)}")
+
+    def _running_nodes(self) -> list[LocalNode]:
+        return [node for node in self.nodes if node._process and not node._is_paused]
+
+    def leader_of(self, kind: str, id: str | int | uuid.UUID) -> LocalNode:
+        """The node that leads the entity's shard. If that was killed or paused, this waits for the election."""
+        deadline = time.monotonic() + _START_SECONDS
+        while 2 * len(self._running_nodes()) > len(self.nodes) and time.monotonic() < deadline:
+            shard = json.loads(self.run("cluster", "shards", f"--of={kind}/{id}", "--json"))
+            members = map(json.loads, self.run("cluster", "members", "--json").splitlines())
+            addresses = [member["address"] for member in members if member["node"] == shard.get("owner")]
+            for node in self._running_nodes():
+                if node.address in addresses:
+                    return node
+            time.sleep(0.05)
+        raise RuntimeError(f"too few nodes run to elect a leader for {kind} {id!r}: heal first")
+
+    def kill(self) -> None:
+        """Kills all nodes."""
+        # Otherwise the last ones could go on while the first one dies.
+        self.pause()
+        for node in self.nodes:
+            node.kill()
+
+    def pause(self) -> None:
+        """Pauses all nodes."""
+        for node in self._running_nodes():
+            node.pause()
+
+    def heal(self) -> None:
+        """Ends the proxy's faults, resumes or restarts all nodes, and waits until the cluster can spare one."""
+        if self._proxy:
+            self._proxy.heal()
+        for node in self.nodes:
+            if node._process:
+                node.resume()
+            else:
+                node._start()
+        for node in self.nodes:
+            node._wait_until_ready()
+        self.wait_until_settled()
 
     def wait_until_settled(self) -> None:
         """Waits until all nodes are up and all shards have their replicas, so that the cluster can spare a node."""
@@ -207,7 +247,9 @@ class LocalCluster:
 
     def run(self, *words: str) -> str:
         """Runs a command of the program against this cluster, and returns its output."""
-        environment = _environment() | {"HOLDFAST_CONNECT": ",".join(node.address for node in self.nodes)}
+        # A paused node would keep the command waiting.
+        addresses = [node.address for node in self._running_nodes() or self.nodes]
+        environment = _environment() | {"HOLDFAST_CONNECT": ",".join(addresses)}
         result = subprocess.run(
             [self.program, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, env=environment
         )
