@@ -123,7 +123,7 @@ export function tokenField(token: string | undefined): Record<string, string> {
 }
 
 /** `crypto.randomUUID` is missing in pages over plain HTTP. */
-export const newKey = () =>
+export const randomHex = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 export function search(choices: Record<string, string | number | undefined>): string {

@@ -3,11 +3,12 @@
 import { type _PaymentCheck, performAtomic } from "./atomic.js";
 import { type _PaymentOutcome, HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { storableNote } from "./notes.js";
-import { _Payment, keyIsUsed, keyPaidAnotherCall, keyUsedUp, keyWithoutHistory, lookUp } from "./payments.js";
+import { _Payment, keyIsUsed, keyPaidAnotherCall, keyUsedUp, keyWithoutHistory, lookUpLedgers } from "./payments.js";
 import {
   type _Amounts,
   type _Settlement,
   LedgerReservation,
+  mayBePaid,
   ranOut,
   releaseInDefault,
   renewalsMax,
@@ -25,11 +26,7 @@ export class _AtomicReservation extends LedgerReservation {
     Object.assign(this, { name: naming.holdName(this._id, undefined) });
   }
 
-  /** Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists. */
-  private _settlementKey(): string {
-    return `settle:${this._key() ?? this._id}`;
-  }
-
+  /** Every ledger stores the key, so none is charged twice, whichever other ledgers an attempt lists. */
   private _paymentCheck(): _PaymentCheck | undefined {
     return this._key() === undefined ? undefined : { settlementKey: this._settlementKey() };
   }
@@ -44,10 +41,11 @@ export class _AtomicReservation extends LedgerReservation {
       for (const id of this._estimates.keys()) this._mayBeHeld.add(id);
       const check = this._paymentCheck();
       try {
-        await performAtomic(this._cluster._caller, commands, { key: `${this._id}:${renewals}` }, renewals > 0, check);
+        const options = { key: this._stepKey(`reserve-${renewals}`) };
+        await performAtomic(this._cluster._caller, commands, options, renewals > 0, check);
       } catch (error) {
         if (renewals === 0 && !(error instanceof OutcomeUnknown)) this._mayBeHeld.clear();
-        if (error instanceof Refused && (await this._showsPaid(error.details.payment))) return false;
+        if (mayBePaid(error) && (await this._showsPaid(error.details.payment))) return false;
         throw error;
       }
       if (await this._showsPaid(check?.payment)) return false;
@@ -90,7 +88,7 @@ export class _AtomicReservation extends LedgerReservation {
 
   private async _ledgersPaid(key: string): Promise<string[]> {
     const ids = [...this._estimates.keys()];
-    const results = await lookUp(this._cluster._caller, ids, this._settlementKey());
+    const results = await lookUpLedgers(this._cluster._caller, ids, this._settlementKey());
     const paid = ids.filter((_, place) => {
       const result = results[place];
       if (keyIsUsed.includes(result instanceof HoldfastError ? result.code : result)) return true;
@@ -118,7 +116,7 @@ export class _AtomicReservation extends LedgerReservation {
     if (this._mayBeHeld.size === this._estimates.size) {
       const commands = [...this._mayBeHeld].map((id) => this._ledger(id).prepare("release", { hold: this.name }));
       try {
-        await performAtomic(this._cluster._caller, commands, { key: `release-all:${this._id}` }, true);
+        await performAtomic(this._cluster._caller, commands, { key: this._stepKey("release-all") }, true);
         this._mayBeHeld.clear();
       } catch (error) {
         if (!(error instanceof HoldfastError && ["refused", "erased"].includes(error.code))) {

@@ -1,9 +1,11 @@
 // Sends prepared commands or queries as one atomic request, which is retried like a single command.
 
 import { checkOptions, keyField, search, within } from "./arguments.js";
+import { requireRemembered } from "./batches.js";
 import { newCommand } from "./commands.js";
 import { type _PaymentOutcome, Refused } from "./errors.js";
 import { decoded, encoded } from "./json.js";
+import { combinedKey } from "./keys.js";
 import type { SendOptions } from "./options.js";
 import type { _Replied, Prepared } from "./results.js";
 import type { _Caller } from "./retries.js";
@@ -45,12 +47,14 @@ export async function performAtomic<Result>(
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
   const other = parts.find((part) => part.kind !== kind);
   if (other) throw new RangeError(`an atomic request is for one kind, not for ${kind} and ${other.kind}`);
-  let command = parts.some((part) => part.command) ? newCommand(kind, id, "atomic", options) : undefined;
+  const changed = parts.filter((part) => part.command).map((part) => part.id);
+  let command = changed.length > 0 ? newCommand(kind, id, "atomic", options) : undefined;
   if (command && !command.hasOwnKey) {
     // The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
-    const big = globalThis.BigInt;
-    const total = requests.reduce((sum, each) => sum + big(`0x${each.key?.replace(/-/g, "") ?? 0}`), big(0));
-    command = { ...command, key: total.toString(16) };
+    const commands = requests.flatMap((each) => each._command ?? []);
+    const isHandedOver = commands.some((each) => each.isHandedOver);
+    command = { ...command, key: combinedKey(requests.flatMap((each) => each.key ?? [])), isHandedOver };
+    for (const each of commands) each.isHandedOver = true;
   }
   const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
   const request = {
@@ -64,6 +68,7 @@ export async function performAtomic<Result>(
     isUrgent,
     signal: options.signal,
   };
+  if (command) await requireRemembered(caller, command, changed, options.signal);
   try {
     type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
     const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);

@@ -1,12 +1,16 @@
 // Sends a batch in parts, and repeats the requests that have no final answer.
 
 import { search, within } from "./arguments.js";
-import { type ErrorDetails, HoldfastError } from "./errors.js";
+import { type ErrorDetails, HoldfastError, OutcomeUnknown } from "./errors.js";
+import { encoded, textOf } from "./json.js";
+import { keyExpired, mayBeForgotten } from "./keys.js";
 import type { _CallOptions } from "./options.js";
 import type { _Command, _Replied, Prepared } from "./results.js";
 import { _Attempts, type _Caller } from "./retries.js";
 import { now } from "./timing.js";
 import { _Failure } from "./transport.js";
+
+const keyIsKnown = ["accepted", "refused", "request-id-conflict", "erased"];
 
 /** A request of a batch, and its latest result. */
 interface _Item {
@@ -50,7 +54,8 @@ export async function performBatch<Result>(
   const waiting = [...items].reverse();
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
-    const part = takePart(waiting, caller.countMax, bytesMax);
+    const part = await withoutForgotten(caller, takePart(waiting, caller.countMax, bytesMax), signal);
+    if (part.length === 0) continue;
     const attempts = new _Attempts(caller, signal, waitMilliseconds);
     const tooLarge = await performPart(caller, attempts, part, head);
     if (signal?.aborted) throw signal.reason;
@@ -67,6 +72,50 @@ export async function performBatch<Result>(
   const unsent = new _Failure(0, { message: "not sent, as no node responded to earlier requests of the batch" }, false);
   for (const item of waiting) item.result = caller.noteFailure(item.command, unsent).error;
   return items.map((item) => item.result as Result | HoldfastError);
+}
+
+/** What has happened under each key. */
+export function lookUp(
+  caller: _Caller,
+  keys: Array<{ kind: string; id: string; key: string | undefined }>,
+  signal?: _CallOptions["signal"],
+): Promise<Array<string | HoldfastError>> {
+  const requests = keys.map(({ kind, id, key }) => ({
+    _text: encoded({ kind, id: textOf(id), outcomeOf: `${key}`.trim() }),
+    _result: (answer: object) => (answer as { outcome: string }).outcome,
+  }));
+  return performBatch(caller, requests, signal, true);
+}
+
+/** The error for a command with an old generated key, unless a lookup shows that the shard will replay its result. */
+function forgotten(command: _Command, outcomes: Array<string | HoldfastError>): OutcomeUnknown | undefined {
+  if (outcomes.some((each) => keyIsKnown.includes(each instanceof HoldfastError ? each.code : each))) return undefined;
+  const failure = outcomes.find((each): each is HoldfastError => each instanceof HoldfastError);
+  const details = failure?.details ?? { code: "key-expired", message: keyExpired };
+  return new OutcomeUnknown(failure?.status ?? 504, details, command.key ?? "");
+}
+
+/** Throws if sending the command to these entities could apply it a second time. */
+export async function requireRemembered(
+  caller: _Caller,
+  command: _Command,
+  ids: string[],
+  signal?: _CallOptions["signal"],
+): Promise<void> {
+  if (!mayBeForgotten(command)) return;
+  const keys = ids.map((id) => ({ ...command, id }));
+  const error = forgotten(command, await lookUp(caller, keys, signal));
+  if (error) throw error;
+}
+
+/** Does the same for a part of a batch, and returns the requests that can be sent. */
+async function withoutForgotten(caller: _Caller, items: _Item[], signal?: _CallOptions["signal"]): Promise<_Item[]> {
+  const old = items.flatMap((item) => (item.command && mayBeForgotten(item.command) ? { ...item.command, item } : []));
+  if (old.length === 0) return items;
+  const outcomes = await lookUp(caller, old, signal);
+  for (const [place, each] of old.entries()) each.item.result = forgotten(each, outcomes.slice(place, place + 1));
+  const failed = new globalThis.Set(old.map(({ item }) => item).filter((item) => item.result));
+  return items.filter((item) => !failed.has(item));
 }
 
 /** Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts. */

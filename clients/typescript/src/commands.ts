@@ -1,6 +1,7 @@
 // Gives a command its idempotency key.
 
-import { newKey, requireText } from "./arguments.js";
+import { requireText } from "./arguments.js";
+import { newKey } from "./keys.js";
 import { NO_KEY, type SendOptions } from "./options.js";
 import type { _Command } from "./results.js";
 import { isBrowser } from "./transport.js";
@@ -21,5 +22,6 @@ export function newCommand(kind: string, id: string, name: string, options: Send
     key: key === NO_KEY ? undefined : key,
     mayHaveHappened: false,
     hasOwnKey: key === options.key,
+    isHandedOver: key === options.key,
   };
 }

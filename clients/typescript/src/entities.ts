@@ -12,7 +12,7 @@ import {
   withoutIndex,
 } from "./arguments.js";
 import { type _AtomicOptions, type _AtomicRequests, type _AtomicResults, performAtomic } from "./atomic.js";
-import { performBatch } from "./batches.js";
+import { performBatch, requireRemembered } from "./batches.js";
 import { newCommand } from "./commands.js";
 import type { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
@@ -167,6 +167,7 @@ export class Entity<State> {
       isUrgent,
       signal: options.signal,
     };
+    await requireRemembered(this._caller, command, [this._id], options.signal);
     return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
@@ -243,6 +244,7 @@ export class Entity<State> {
     checkSurplus(surplus);
     checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
+    await requireRemembered(this._caller, command, [this._id], options.signal);
     return this._caller.perform(
       { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command), signal: options.signal },
       command,

@@ -7,7 +7,7 @@ import { performBatch } from "./batches.js";
 import { newCommand } from "./commands.js";
 import { HoldfastError, Refused } from "./errors.js";
 import { encoded } from "./json.js";
-import { type _Payment, hasTag, isTagged, keyIsUsed, lookUp } from "./payments.js";
+import { type _Payment, hasTag, isTagged, keyIsUsed, lookUpLedgers } from "./payments.js";
 import type { _Caller } from "./retries.js";
 
 export async function ledgersToFence(caller: _Caller, ids: string[]): Promise<string[]> {
@@ -28,7 +28,7 @@ export async function fence(caller: _Caller, ids: string[], key: string, payment
     if (!result || result instanceof Refused) continue;
     if (!keyIsUsed.includes(result.code)) throw result;
     // The key of a different call serves as a fence too, once it has committed.
-    const [outcome] = await lookUp(caller, [id], key);
+    const [outcome] = await lookUpLedgers(caller, [id], key);
     if (outcome instanceof HoldfastError && !keyIsUsed.includes(outcome.code)) throw outcome;
     if (outcome === "unused" || (outcome !== "refused" && (await payment.isMadeOn(id)))) throw result;
   }

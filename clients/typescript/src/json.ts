@@ -1,6 +1,6 @@
 // Writes and reads JSON, which lacks some values of JavaScript and has larger integers.
 
-import { isLimitOrTime, newKey, warnOnce } from "./arguments.js";
+import { isLimitOrTime, randomHex, warnOnce } from "./arguments.js";
 
 /** For JSON, in which an object has the form that its `toJSON` gives it. */
 export const textOf = (value: unknown) => (value === undefined || typeof value === "object" ? value : `${value}`);
@@ -17,7 +17,7 @@ export function encoded(document: unknown): string {
   let mark = "";
   const text = JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
     if (typeof value === "bigint") {
-      mark ||= newKey();
+      mark ||= randomHex();
       return `${mark}${value}`;
     }
     if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
@@ -69,7 +69,7 @@ export function decoded<Result>(text: string, isExact: boolean): Result {
 
 /** In Node.js 20, `JSON.parse` does not show a number's digits. So they pass through it as in `encoded`. */
 function decodedExactly<Result>(text: string): Result {
-  const mark = newKey();
+  const mark = randomHex();
   const textOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
   const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
   const marked = text.replace(textOrNumber, (token) => (isLarge(token) ? `"${mark}${token}"` : token));

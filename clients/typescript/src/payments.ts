@@ -9,7 +9,7 @@
 // A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 
 import { performAtomic } from "./atomic.js";
-import { performBatch } from "./batches.js";
+import { lookUp } from "./batches.js";
 import { HoldfastError, NotCommitted } from "./errors.js";
 import { encoded } from "./json.js";
 import type { _Caller } from "./retries.js";
@@ -30,12 +30,9 @@ export function digest(text: string): string {
   return value.toString(16).padStart(32, "0");
 }
 
-export function lookUp(caller: _Caller, ids: string[], key: string): Promise<Array<string | HoldfastError>> {
-  const requests = ids.map((id) => ({
-    _text: encoded({ kind: "ledger", id, outcomeOf: key }),
-    _result: (answer: object) => (answer as { outcome: string }).outcome,
-  }));
-  return performBatch(caller, requests, undefined, true);
+export function lookUpLedgers(caller: _Caller, ids: string[], key: string): Promise<Array<string | HoldfastError>> {
+  const keys = ids.map((id) => ({ kind: "ledger", id, key }));
+  return lookUp(caller, keys);
 }
 
 export function hasTag(id: string): boolean {
@@ -163,7 +160,7 @@ export class _Payment {
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
   async isMade(first: string): Promise<boolean> {
     const ids = [...this.estimates.keys()];
-    const results = await lookUp(this.caller, ids, `settle:${this.key}`);
+    const results = await lookUpLedgers(this.caller, ids, `settle:${this.key}`);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
     const firstOutcome = outcomes[ids.indexOf(first)];
     // On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.

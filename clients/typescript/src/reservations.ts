@@ -1,10 +1,11 @@
 // Reserves on several ledgers, and settles or releases.
 
-import { checkOptions, newKey, required, requireText, warnOnce, within } from "./arguments.js";
+import { checkOptions, randomHex, required, requireText, warnOnce, within } from "./arguments.js";
 import { performBatch } from "./batches.js";
 import { type Cluster, Entity } from "./entities.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { fence, ledgersToFence } from "./fences.js";
+import { keyMark } from "./keys.js";
 import { storableNote } from "./notes.js";
 import type { _CallOptions, SendOptions } from "./options.js";
 import { _Payment, type _ReserveReplies, hasTag } from "./payments.js";
@@ -371,6 +372,16 @@ export class LedgerReservation {
     return new _HeldLedger(this._cluster, "ledger", id);
   }
 
+  /** It has no time, so it is sent at any age. That is safe, because a hold ends only once. */
+  protected _stepKey(step: string): string {
+    return `${keyMark}${step}:${this._id}`;
+  }
+
+  protected _settlementKey(): string {
+    const key = this._key();
+    return key === undefined ? this._stepKey("settle") : `settle:${key}`;
+  }
+
   private _payment(): _Payment | undefined {
     const key = this._key();
     return key === undefined ? undefined : new _Payment(this._cluster._caller, key, this._estimates);
@@ -383,7 +394,7 @@ export class LedgerReservation {
   protected _beginAttempt(first: string, payment: _Payment | undefined): void {
     const entries = [...this._estimates];
     this._estimates = new globalThis.Map([...entries.filter(([id]) => id === first), ...entries]);
-    this._id = newKey().slice(0, 20);
+    this._id = randomHex().slice(0, 20);
     // The name is read-only for callers, who see only that of the last attempt.
     Object.assign(this, { name: payment?.holdName(this._id, first) ?? this._id });
   }
@@ -407,9 +418,9 @@ export class LedgerReservation {
       const liveUntil = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
       let replies: _ReserveReplies;
       try {
-        replies = await this._reserveOnAll(renewals > 0 ? `${this._id}:${renewals}` : this._id);
+        replies = await this._reserveOnAll(this._stepKey(`reserve-${renewals}`));
       } catch (error) {
-        if (!(error instanceof Refused && payment)) throw error;
+        if (!(mayBePaid(error) && payment)) throw error;
         if (await payment.isMade(first)) return false;
         if (await this._changeGroup(payment)) continue;
         throw error;
@@ -583,7 +594,7 @@ export class LedgerReservation {
   protected _newSettlement([first, ...others]: _Amounts, shared: object, changes: object[]): _Settlement {
     if (!first) throw new RangeError("a reservation needs a ledger");
     const also = [...others.map((change) => ({ ...change, hold: this.name })), ...changes];
-    const options = { key: `settle:${this._key() ?? this._id}`, waitSeconds: this._waitFor(also) };
+    const options = { key: this._settlementKey(), waitSeconds: this._waitFor(also) };
     let unfenced = this._toFence.filter((id) => id !== first.id);
     const payment = unfenced.length > 0 && this._payment();
     return async () => {
@@ -608,7 +619,8 @@ export class LedgerReservation {
 
   protected async _release(): Promise<void> {
     const ids = [...this._mayBeHeld];
-    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, `release:${this._id}`));
+    const key = this._stepKey("release");
+    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, key));
     const results = await performBatch(this._cluster._caller, requests, undefined, true);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
@@ -623,4 +635,9 @@ export class LedgerReservation {
     }
     if (this._state === "releasing") this._state = "released";
   }
+}
+
+/** Whether a reservation can fail with this error although its call has been paid. */
+export function mayBePaid(error: unknown): error is HoldfastError {
+  return error instanceof HoldfastError && ["refused", "keys-full"].includes(error.code);
 }

@@ -10,6 +10,8 @@ export interface _Command {
   readonly key: string | undefined;
   /** Whether the caller chose the key. */
   readonly hasOwnKey?: boolean;
+  /** Whether its key may have been sent without this object's knowledge. */
+  isHandedOver?: boolean;
   mayHaveHappened: boolean;
 }
 

@@ -310,7 +310,8 @@ export class _Caller {
       const seconds = failure.retryAfter === undefined ? undefined : failure.retryAfter / 1_000;
       return { error: new Refused(status, details, command?.kind, command?.name, seconds), mayRepeat: false };
     }
-    return { error: new (isTemporary ? NotCommitted : HoldfastError)(status, details), mayRepeat: isTemporary };
+    const error = new (isTemporary ? NotCommitted : HoldfastError)(status, details);
+    return { error, mayRepeat: isTemporary && error.code !== "keys-full" };
   }
 
   /** Tries the nodes until one answers. */

@@ -398,6 +398,11 @@ class _Command:
     may_have_happened: bool = False
     # Whether the caller chose the key.
     has_own_key: bool = False
+    # Whether its key may have been sent without this object's knowledge.
+    is_handed_over: bool = False
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, is_handed_over=True)
 
     @property
     def identity(self) -> tuple[str, str, str | None]:
@@ -590,6 +595,38 @@ def _document(answer: _Answer, member: str | None) -> Any:
     if code := {413: "too-large", 429: "overloaded"}.get(answer.status):
         details["code"] = code
     raise _Failure(0 if is_success else answer.status, details, retry_after=retry_after)
+
+
+# Generates idempotency keys, in the form `auto~SECONDS-RANDOM`.
+
+# A shard remembers a key that begins with this mark for only ten minutes.
+_KEY_MARK = "auto~"
+_KEY_SECONDS = 600
+_GENERATED_KEY = re.compile(rf"{_KEY_MARK}(\d+)")
+_KEY_EXPIRED = (
+    "this generated key is more than ten minutes old, and the shard does not know it. The command was not sent again,"
+    " because its first attempt may have taken effect. Look at the entity's history. For retries after that long,"
+    " choose the key yourself"
+)
+
+
+def _new_key() -> str:
+    return f"{_KEY_MARK}{int(time.time())}-{os.urandom(10).hex()}"
+
+
+def _combined_key(keys: list[str]) -> str:
+    """The same generated keys give the same result in any order. It is as old as the oldest of them."""
+    parts = [key.removeprefix(_KEY_MARK).split("-") for key in keys]
+    seconds = min((int(each) for each, _ in parts), default=0)
+    return f"{_KEY_MARK}{seconds}-{sum(int(each, 16) for _, each in parts):x}"
+
+
+def _may_be_forgotten(command: _Command) -> bool:
+    """Whether the command may have been sent before, under a generated key that the shard no longer has to know."""
+    if not (command.is_handed_over or command.may_have_happened):
+        return False
+    generated = _GENERATED_KEY.match(command.identity[2] or "")
+    return generated is not None and time.time() - int(generated[1]) > _KEY_SECONDS
 
 
 # What calls return.
@@ -1035,7 +1072,7 @@ class _Caller:
             refused.retry_after = failure.retry_after
             return refused, False
         error = (NotCommitted if failure.is_temporary else HoldfastError)(failure.status, failure.details)
-        return error, failure.is_temporary
+        return error, failure.is_temporary and error.code != "keys-full"
 
     async def _perform(self, request: _Request, command: _Command | None = None, deadline: float = math.inf) -> Any:
         """Tries the nodes until one answers."""
@@ -1064,6 +1101,8 @@ class _Caller:
 
 # Sends a batch in parts, and repeats the requests that have no final answer.
 
+_KEY_IS_KNOWN = ("accepted", "refused", "request-id-conflict", "erased")
+
 
 class _Item:
     """A request of a batch, and its latest result."""
@@ -1090,7 +1129,9 @@ async def _perform_batch(
     bytes_max = caller._batch_bytes_max
     answered_at = time.monotonic()
     while waiting:
-        part = _take_part(waiting, caller._batch_count_max, bytes_max)
+        part = await _without_forgotten(caller, _take_part(waiting, caller._batch_count_max, bytes_max))
+        if not part:
+            continue
         attempts = _Attempts(caller, head.wait, deadline)
         too_large = await _perform_part(caller, attempts, part, head)
         if too_large:
@@ -1105,6 +1146,41 @@ async def _perform_batch(
     for item in waiting:
         item.result, _ = caller._note_failure(item.command, unsent)
     return [item.result for item in items]
+
+
+async def _look_up(caller: _Caller, keys: list[tuple[str, str, str | None]]) -> list[str | HoldfastError]:
+    """What has happened under each key, which is given with its kind and its entity."""
+    lookups = [{"kind": kind, "id": id, "outcomeOf": key} for kind, id, key in keys]
+    requests: list[Prepared[str]] = [Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups]
+    return await _perform_batch(caller, requests, is_urgent=True)
+
+
+def _forgotten(command: _Command, outcomes: list[str | HoldfastError]) -> OutcomeUnknown | None:
+    """The error for a command with an old generated key, unless a lookup shows that its result will be replayed."""
+    if any((each.code if isinstance(each, HoldfastError) else each) in _KEY_IS_KNOWN for each in outcomes):
+        return None
+    expired = HoldfastError(504, {"code": "key-expired", "message": _KEY_EXPIRED})
+    error = next((each for each in outcomes if isinstance(each, HoldfastError)), expired)
+    return OutcomeUnknown(error.status, error.details, command.key or "")
+
+
+async def _require_remembered(caller: _Caller, command: _Command, ids: list[str]) -> None:
+    """Raises if sending the command to these entities could apply it a second time."""
+    if _may_be_forgotten(command):
+        kind, _, key = command.identity
+        if error := _forgotten(command, await _look_up(caller, [(kind, id, key) for id in ids])):
+            raise error
+
+
+async def _without_forgotten(caller: _Caller, items: list[_Item]) -> list[_Item]:
+    """Does the same for a part of a batch, and returns the requests that can be sent."""
+    old = {item: item.command for item in items if item.command and _may_be_forgotten(item.command)}
+    if not old:
+        return items
+    outcomes = await _look_up(caller, [command.identity for command in old.values()])
+    for (item, command), outcome in zip(old.items(), outcomes, strict=True):
+        item.result = _forgotten(command, [outcome])
+    return [item for item in items if item not in old or item.result is None]
 
 
 async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request) -> list[_Item]:
@@ -1175,12 +1251,12 @@ def _receipt(answer: Any) -> Receipt[Any]:
 
 def _new_command(kind: str, id: str, key: str | None) -> _Command:
     if key is None:
-        return _Command(kind, id, str(uuid.uuid4()))
+        return _Command(kind, id, _new_key())
     if isinstance(key, bool):
         raise TypeError(f"a key is a string, not {key}")
     if isinstance(key, (bytes, bytearray)):
         key = key.decode("latin-1")
-    return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True)
+    return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True, is_handed_over=True)
 
 
 def _reply(answer: Any) -> Any:
@@ -1236,6 +1312,7 @@ class _EntityRequests:
         request = _Request(
             "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
         )
+        await _require_remembered(self._caller, command, [self.id])
         return _receipt(await self._caller._perform(request, command))
 
     async def ask(self, name: str, body: Any, is_local: bool) -> Any:
@@ -1258,6 +1335,7 @@ class _EntityRequests:
 
     async def erase(self, command: _Command) -> Erased:
         request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
+        await _require_remembered(self._caller, command, [self.id])
         erased: Erased = await self._caller._perform(request, command)
         return erased
 
@@ -1343,7 +1421,8 @@ class _AtomicRequest(Generic[_Result]):
         self._content = _encoded({"kind": kind, "commands": parts})
         # The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
         id = min(part["id"] for part in parts)
-        self.command = _new_command(kind, id, key) if any("command" in part for part in parts) else None
+        self._changed = [part["id"] for part in parts if "command" in part]
+        self.command = _new_command(kind, id, key) if self._changed else None
 
     async def send(self, wait: int | None = None, is_urgent: bool = False, deadline: float = math.inf) -> list[_Result]:
         _require_optional("wait", wait)
@@ -1354,6 +1433,8 @@ class _AtomicRequest(Generic[_Result]):
         request = _Request(
             "POST", path, "results", self._content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
         )
+        if self.command:
+            await _require_remembered(self._caller, self.command, self._changed)
         document = await self._caller._perform(request, self.command, deadline)
         self.payment = document.get("payment")
         replayed: dict[str, Any] = {"replayed": document.get("replayed", False)}
@@ -1373,10 +1454,18 @@ def _atomic_request(caller: _Caller, prepared: Iterable[Prepared[_Result]], key:
         raise ValueError(f"an atomic request is for one kind, not for {' and '.join(sorted(kinds))}")
     for part in parts:
         part.pop("key", None)
-    if key is None:
-        # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
-        key = f"{sum(int(each.key.replace('-', ''), 16) for each in requests if each.key):x}"
-    return _AtomicRequest(caller, kinds.pop(), parts, [each._result for each in requests], key)
+    results = [each._result for each in requests]
+    if key is not None:
+        return _AtomicRequest(caller, kinds.pop(), parts, results, key)
+    # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
+    key = _combined_key([each.key for each in requests if each.key])
+    request = _AtomicRequest(caller, kinds.pop(), parts, results, key)
+    commands = [each._command for each in requests if each._command]
+    if request.command:
+        request.command.is_handed_over = any(each.is_handed_over for each in commands)
+    for each in commands:
+        each.is_handed_over = True
+    return request
 
 
 # Reads a kind's events, in pages or as a stream.

@@ -145,12 +145,6 @@ def _digest(text: str) -> str:
     return f"{value:032x}"
 
 
-async def _look_up(caller: _Caller, ids: list[str], key: str) -> list[str | HoldfastError]:
-    lookups = [{"kind": "ledger", "id": id, "outcomeOf": key} for id in ids]
-    requests: list[Prepared[str]] = [Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups]
-    return await _perform_batch(caller, requests, is_urgent=True)
-
-
 def _has_tag(id: str) -> bool:
     return ":@" in f":{id}"
 
@@ -274,7 +268,7 @@ class _Payment:
 
     async def is_made(self, first: str) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
-        results = await _look_up(self._caller, list(self._estimates), f"settle:{self._key}")
+        results = await _look_up(self._caller, [("ledger", id, f"settle:{self._key}") for id in self._estimates])
         codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
         outcomes = dict(zip(self._estimates, codes, strict=True))
         # On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.
@@ -349,7 +343,7 @@ async def _fence(caller: _Caller, ids: list[str], key: str, payment: _Payment) -
         if result.code not in _KEY_IS_USED:
             raise result
         # The key of a different call serves as a fence too, once it has committed.
-        [outcome] = await _look_up(caller, [id], key)
+        [outcome] = await _look_up(caller, [("ledger", id, key)])
         if isinstance(outcome, HoldfastError) and outcome.code not in _KEY_IS_USED:
             raise outcome
         if outcome == "unused" or (outcome != "refused" and await payment.is_made_on(id)):
@@ -587,6 +581,13 @@ class LedgerReservation:
     def _prepared(self, id: str, command: str, body: dict[str, Any], key: str) -> Prepared[Receipt[Any]]:
         return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
 
+    def _step_key(self, step: str) -> str:
+        """It has no time, so it is sent at any age. That is safe, because a hold ends only once."""
+        return f"{_KEY_MARK}{step}:{self._id}"
+
+    def _settlement_key(self) -> str:
+        return f"settle:{self._key}" if self._key else self._step_key("settle")
+
     def _payment(self) -> _Payment | None:
         amounts = {id: estimate.get("by", 0) for id, estimate in self._estimates.items()}
         return _Payment(self._caller, self._key, amounts) if self._key else None
@@ -620,8 +621,10 @@ class LedgerReservation:
             # A hold starts after its request is sent, so this needs no comparison with a node's clock.
             live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
             try:
-                replies = await self._reserve_on_all(f"{self._id}:{renewals}" if renewals else self._id)
-            except Refused:
+                replies = await self._reserve_on_all(self._step_key(f"reserve-{renewals}"))
+            except HoldfastError as error:
+                if error.code not in ("refused", "keys-full"):
+                    raise
                 if payment and await payment.is_made(first):
                     return False
                 if payment and await self._change_group(payment):
@@ -678,7 +681,7 @@ class LedgerReservation:
         """
         for hold, first in attempts.items():
             for ids in ([first], [id for id in self._estimates if id != first]):
-                requests = [self._prepared(id, "release", {"hold": hold}, os.urandom(10).hex()) for id in ids]
+                requests = [self._prepared(id, "release", {"hold": hold}, _new_key()) for id in ids]
                 for result in await _perform_batch(self._caller, requests, is_urgent=True):
                     if isinstance(result, HoldfastError) and not isinstance(result, Refused):
                         raise result
@@ -744,7 +747,7 @@ class LedgerReservation:
             self._to_fence = []
         first = _EntityRequests(self._caller, "ledger", self._first_ledger())
         wait = self._wait if self._settlement["also"] and self._wait else None
-        command = first.command(f"settle:{self._key or self._id}")
+        command = first.command(self._settlement_key())
         return await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
 
     async def _send_settlement(self) -> HoldfastError | None:
@@ -788,7 +791,7 @@ class LedgerReservation:
 
     async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
         ids = self._may_be_held
-        requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self._id}") for id in ids]
+        requests = [self._prepared(id, "release", {"hold": self.name}, self._step_key("release")) for id in ids]
         results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_urgent=True), strict=True)
         # These two mean that the hold is gone.
         errors = {
@@ -857,12 +860,9 @@ class _AtomicReservation(LedgerReservation):
         if payment:
             self.name = payment.hold_name(self._id, None)
 
-    def _settlement_key(self) -> str:
-        """Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists."""
-        return f"settle:{self._key or self._id}"
-
     def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
         parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
+        # Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists.
         settlement_key = self._settlement_key() if self._key and command != "release" else None
         return _AtomicRequest(self._caller, "ledger", parts, [_receipt] * len(parts), key, settlement_key)
 
@@ -871,14 +871,14 @@ class _AtomicReservation(LedgerReservation):
         bodies = {id: {**estimate, **shared} for id, estimate in self._estimates.items()}
         for renewals in range(_RENEWALS_MAX + 1):
             live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
-            request = self._request("reserve", bodies, f"{self._id}:{renewals}")
+            request = self._request("reserve", bodies, self._step_key(f"reserve-{renewals}"))
             self._may_be_held = list(bodies)
             try:
                 await request.send(is_urgent=renewals > 0)
             except HoldfastError as error:
                 if renewals == 0 and not isinstance(error, OutcomeUnknown):
                     self._may_be_held = []
-                if isinstance(error, Refused) and await self._shows_paid(error.details.get("payment")):
+                if error.code in ("refused", "keys-full") and await self._shows_paid(error.details.get("payment")):
                     return False
                 raise
             if await self._shows_paid(request.payment):
@@ -919,7 +919,7 @@ class _AtomicReservation(LedgerReservation):
 
     async def _ledgers_paid(self, key: str) -> list[str]:
         ids = list(self._estimates)
-        results = await _look_up(self._caller, ids, self._settlement_key())
+        results = await _look_up(self._caller, [("ledger", id, self._settlement_key()) for id in ids])
         paid = []
         for id, result in zip(ids, results, strict=True):
             if (result.code if isinstance(result, HoldfastError) else result) in _KEY_IS_USED:
@@ -944,7 +944,7 @@ class _AtomicReservation(LedgerReservation):
         if len(self._may_be_held) == len(self._estimates):
             bodies = {id: {"hold": self.name} for id in self._may_be_held}
             try:
-                await self._request("release", bodies, f"release-all:{self._id}").send(None, True, deadline)
+                await self._request("release", bodies, self._step_key("release-all")).send(None, True, deadline)
                 self._may_be_held = []
             except HoldfastError as error:
                 if error.code not in ("refused", "erased"):

@@ -124,6 +124,8 @@ interface _Command {
   readonly key: string | undefined;
   /** Whether the caller chose the key. */
   readonly hasOwnKey?: boolean;
+  /** Whether its key may have been sent without this object's knowledge. */
+  isHandedOver?: boolean;
   mayHaveHappened: boolean;
 }
 
@@ -414,7 +416,7 @@ function tokenField(token: string | undefined): Record<string, string> {
 }
 
 /** `crypto.randomUUID` is missing in pages over plain HTTP. */
-const newKey = () =>
+const randomHex = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 function search(choices: Record<string, string | number | undefined>): string {
@@ -442,7 +444,7 @@ function encoded(document: unknown): string {
   let mark = "";
   const text = JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
     if (typeof value === "bigint") {
-      mark ||= newKey();
+      mark ||= randomHex();
       return `${mark}${value}`;
     }
     if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
@@ -494,13 +496,41 @@ function decoded<Result>(text: string, isExact: boolean): Result {
 
 /** In Node.js 20, `JSON.parse` does not show a number's digits. So they pass through it as in `encoded`. */
 function decodedExactly<Result>(text: string): Result {
-  const mark = newKey();
+  const mark = randomHex();
   const textOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
   const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
   const marked = text.replace(textOrNumber, (token) => (isLarge(token) ? `"${mark}${token}"` : token));
   return JSON.parse(marked, (_, value) =>
     typeof value === "string" && value.startsWith(mark) ? globalThis.BigInt(value.slice(mark.length)) : value,
   );
+}
+
+// Generates idempotency keys, in the form `auto~SECONDS-RANDOM`.
+
+/** A shard remembers a key that begins with this mark for only ten minutes. */
+const keyMark = "auto~";
+const keySeconds = 600;
+const generatedKey = /^\s*auto~(\d+)/;
+const keyExpired =
+  "this generated key is more than ten minutes old, and the shard does not know it. The command was not sent again, " +
+  "because its first attempt may have taken effect. Look at the entity's history. For retries after that long, " +
+  "choose the key yourself";
+
+const newKey = () => `${keyMark}${Math.floor(Date.now() / 1_000)}-${randomHex().slice(0, 20)}`;
+
+/** The same generated keys give the same result in any order. It is as old as the oldest of them. */
+function combinedKey(keys: string[]): string {
+  const big = globalThis.BigInt;
+  const parts = keys.map((key) => key.slice(keyMark.length).split("-"));
+  const seconds = parts.length > 0 ? Math.min(...parts.map(([each]) => Number(each))) : 0;
+  return `${keyMark}${seconds}-${parts.reduce((sum, [, each]) => sum + big(`0x${each}`), big(0)).toString(16)}`;
+}
+
+/** Whether the command may have been sent before, under a generated key that the shard no longer has to know. */
+function mayBeForgotten(command: _Command): boolean {
+  if (!(command.isHandedOver || command.mayHaveHappened)) return false;
+  const seconds = generatedKey.exec(`${command.key}`)?.[1];
+  return seconds !== undefined && Date.now() / 1_000 - Number(seconds) > keySeconds;
 }
 
 // The clock, pauses and abort signals.
@@ -1385,7 +1415,8 @@ class _Caller {
       const seconds = failure.retryAfter === undefined ? undefined : failure.retryAfter / 1_000;
       return { error: new Refused(status, details, command?.kind, command?.name, seconds), mayRepeat: false };
     }
-    return { error: new (isTemporary ? NotCommitted : HoldfastError)(status, details), mayRepeat: isTemporary };
+    const error = new (isTemporary ? NotCommitted : HoldfastError)(status, details);
+    return { error, mayRepeat: isTemporary && error.code !== "keys-full" };
   }
 
   /** Tries the nodes until one answers. */
@@ -1423,6 +1454,8 @@ function least(nodes: _Node[], rank: (node: _Node) => Array<number | boolean>): 
 }
 
 // Sends a batch in parts, and repeats the requests that have no final answer.
+
+const keyIsKnown = ["accepted", "refused", "request-id-conflict", "erased"];
 
 /** A request of a batch, and its latest result. */
 interface _Item {
@@ -1466,7 +1499,8 @@ async function performBatch<Result>(
   const waiting = [...items].reverse();
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
-    const part = takePart(waiting, caller.countMax, bytesMax);
+    const part = await withoutForgotten(caller, takePart(waiting, caller.countMax, bytesMax), signal);
+    if (part.length === 0) continue;
     const attempts = new _Attempts(caller, signal, waitMilliseconds);
     const tooLarge = await performPart(caller, attempts, part, head);
     if (signal?.aborted) throw signal.reason;
@@ -1483,6 +1517,50 @@ async function performBatch<Result>(
   const unsent = new _Failure(0, { message: "not sent, as no node responded to earlier requests of the batch" }, false);
   for (const item of waiting) item.result = caller.noteFailure(item.command, unsent).error;
   return items.map((item) => item.result as Result | HoldfastError);
+}
+
+/** What has happened under each key. */
+function lookUp(
+  caller: _Caller,
+  keys: Array<{ kind: string; id: string; key: string | undefined }>,
+  signal?: _CallOptions["signal"],
+): Promise<Array<string | HoldfastError>> {
+  const requests = keys.map(({ kind, id, key }) => ({
+    _text: encoded({ kind, id: textOf(id), outcomeOf: `${key}`.trim() }),
+    _result: (answer: object) => (answer as { outcome: string }).outcome,
+  }));
+  return performBatch(caller, requests, signal, true);
+}
+
+/** The error for a command with an old generated key, unless a lookup shows that the shard will replay its result. */
+function forgotten(command: _Command, outcomes: Array<string | HoldfastError>): OutcomeUnknown | undefined {
+  if (outcomes.some((each) => keyIsKnown.includes(each instanceof HoldfastError ? each.code : each))) return undefined;
+  const failure = outcomes.find((each): each is HoldfastError => each instanceof HoldfastError);
+  const details = failure?.details ?? { code: "key-expired", message: keyExpired };
+  return new OutcomeUnknown(failure?.status ?? 504, details, command.key ?? "");
+}
+
+/** Throws if sending the command to these entities could apply it a second time. */
+async function requireRemembered(
+  caller: _Caller,
+  command: _Command,
+  ids: string[],
+  signal?: _CallOptions["signal"],
+): Promise<void> {
+  if (!mayBeForgotten(command)) return;
+  const keys = ids.map((id) => ({ ...command, id }));
+  const error = forgotten(command, await lookUp(caller, keys, signal));
+  if (error) throw error;
+}
+
+/** Does the same for a part of a batch, and returns the requests that can be sent. */
+async function withoutForgotten(caller: _Caller, items: _Item[], signal?: _CallOptions["signal"]): Promise<_Item[]> {
+  const old = items.flatMap((item) => (item.command && mayBeForgotten(item.command) ? { ...item.command, item } : []));
+  if (old.length === 0) return items;
+  const outcomes = await lookUp(caller, old, signal);
+  for (const [place, each] of old.entries()) each.item.result = forgotten(each, outcomes.slice(place, place + 1));
+  const failed = new globalThis.Set(old.map(({ item }) => item).filter((item) => item.result));
+  return items.filter((item) => !failed.has(item));
 }
 
 /** Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts. */
@@ -1550,6 +1628,7 @@ function newCommand(kind: string, id: string, name: string, options: SendOptions
     key: key === NO_KEY ? undefined : key,
     mayHaveHappened: false,
     hasOwnKey: key === options.key,
+    isHandedOver: key === options.key,
   };
 }
 
@@ -1592,12 +1671,14 @@ async function performAtomic<Result>(
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
   const other = parts.find((part) => part.kind !== kind);
   if (other) throw new RangeError(`an atomic request is for one kind, not for ${kind} and ${other.kind}`);
-  let command = parts.some((part) => part.command) ? newCommand(kind, id, "atomic", options) : undefined;
+  const changed = parts.filter((part) => part.command).map((part) => part.id);
+  let command = changed.length > 0 ? newCommand(kind, id, "atomic", options) : undefined;
   if (command && !command.hasOwnKey) {
     // The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
-    const big = globalThis.BigInt;
-    const total = requests.reduce((sum, each) => sum + big(`0x${each.key?.replace(/-/g, "") ?? 0}`), big(0));
-    command = { ...command, key: total.toString(16) };
+    const commands = requests.flatMap((each) => each._command ?? []);
+    const isHandedOver = commands.some((each) => each.isHandedOver);
+    command = { ...command, key: combinedKey(requests.flatMap((each) => each.key ?? [])), isHandedOver };
+    for (const each of commands) each.isHandedOver = true;
   }
   const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
   const request = {
@@ -1611,6 +1692,7 @@ async function performAtomic<Result>(
     isUrgent,
     signal: options.signal,
   };
+  if (command) await requireRemembered(caller, command, changed, options.signal);
   try {
     type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
     const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);
@@ -1838,6 +1920,7 @@ export class Entity<State> {
       isUrgent,
       signal: options.signal,
     };
+    await requireRemembered(this._caller, command, [this._id], options.signal);
     return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
@@ -1914,6 +1997,7 @@ export class Entity<State> {
     checkSurplus(surplus);
     checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
+    await requireRemembered(this._caller, command, [this._id], options.signal);
     return this._caller.perform(
       { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command), signal: options.signal },
       command,

@@ -116,12 +116,9 @@ function digest(text: string): string {
   return value.toString(16).padStart(32, "0");
 }
 
-function lookUp(caller: _Caller, ids: string[], key: string): Promise<Array<string | HoldfastError>> {
-  const requests = ids.map((id) => ({
-    _text: encoded({ kind: "ledger", id, outcomeOf: key }),
-    _result: (answer: object) => (answer as { outcome: string }).outcome,
-  }));
-  return performBatch(caller, requests, undefined, true);
+function lookUpLedgers(caller: _Caller, ids: string[], key: string): Promise<Array<string | HoldfastError>> {
+  const keys = ids.map((id) => ({ kind: "ledger", id, key }));
+  return lookUp(caller, keys);
 }
 
 function hasTag(id: string): boolean {
@@ -249,7 +246,7 @@ class _Payment {
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
   async isMade(first: string): Promise<boolean> {
     const ids = [...this.estimates.keys()];
-    const results = await lookUp(this.caller, ids, `settle:${this.key}`);
+    const results = await lookUpLedgers(this.caller, ids, `settle:${this.key}`);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
     const firstOutcome = outcomes[ids.indexOf(first)];
     // On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.
@@ -330,7 +327,7 @@ async function fence(caller: _Caller, ids: string[], key: string, payment: _Paym
     if (!result || result instanceof Refused) continue;
     if (!keyIsUsed.includes(result.code)) throw result;
     // The key of a different call serves as a fence too, once it has committed.
-    const [outcome] = await lookUp(caller, [id], key);
+    const [outcome] = await lookUpLedgers(caller, [id], key);
     if (outcome instanceof HoldfastError && !keyIsUsed.includes(outcome.code)) throw outcome;
     if (outcome === "unused" || (outcome !== "refused" && (await payment.isMadeOn(id)))) throw result;
   }
@@ -695,6 +692,16 @@ export class LedgerReservation {
     return new _HeldLedger(this._cluster, "ledger", id);
   }
 
+  /** It has no time, so it is sent at any age. That is safe, because a hold ends only once. */
+  protected _stepKey(step: string): string {
+    return `${keyMark}${step}:${this._id}`;
+  }
+
+  protected _settlementKey(): string {
+    const key = this._key();
+    return key === undefined ? this._stepKey("settle") : `settle:${key}`;
+  }
+
   private _payment(): _Payment | undefined {
     const key = this._key();
     return key === undefined ? undefined : new _Payment(this._cluster._caller, key, this._estimates);
@@ -707,7 +714,7 @@ export class LedgerReservation {
   protected _beginAttempt(first: string, payment: _Payment | undefined): void {
     const entries = [...this._estimates];
     this._estimates = new globalThis.Map([...entries.filter(([id]) => id === first), ...entries]);
-    this._id = newKey().slice(0, 20);
+    this._id = randomHex().slice(0, 20);
     // The name is read-only for callers, who see only that of the last attempt.
     Object.assign(this, { name: payment?.holdName(this._id, first) ?? this._id });
   }
@@ -731,9 +738,9 @@ export class LedgerReservation {
       const liveUntil = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
       let replies: _ReserveReplies;
       try {
-        replies = await this._reserveOnAll(renewals > 0 ? `${this._id}:${renewals}` : this._id);
+        replies = await this._reserveOnAll(this._stepKey(`reserve-${renewals}`));
       } catch (error) {
-        if (!(error instanceof Refused && payment)) throw error;
+        if (!(mayBePaid(error) && payment)) throw error;
         if (await payment.isMade(first)) return false;
         if (await this._changeGroup(payment)) continue;
         throw error;
@@ -907,7 +914,7 @@ export class LedgerReservation {
   protected _newSettlement([first, ...others]: _Amounts, shared: object, changes: object[]): _Settlement {
     if (!first) throw new RangeError("a reservation needs a ledger");
     const also = [...others.map((change) => ({ ...change, hold: this.name })), ...changes];
-    const options = { key: `settle:${this._key() ?? this._id}`, waitSeconds: this._waitFor(also) };
+    const options = { key: this._settlementKey(), waitSeconds: this._waitFor(also) };
     let unfenced = this._toFence.filter((id) => id !== first.id);
     const payment = unfenced.length > 0 && this._payment();
     return async () => {
@@ -932,7 +939,8 @@ export class LedgerReservation {
 
   protected async _release(): Promise<void> {
     const ids = [...this._mayBeHeld];
-    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, `release:${this._id}`));
+    const key = this._stepKey("release");
+    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, key));
     const results = await performBatch(this._cluster._caller, requests, undefined, true);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
@@ -949,6 +957,11 @@ export class LedgerReservation {
   }
 }
 
+/** Whether a reservation can fail with this error although its call has been paid. */
+function mayBePaid(error: unknown): error is HoldfastError {
+  return error instanceof HoldfastError && ["refused", "keys-full"].includes(error.code);
+}
+
 // Reserves on all ledgers in one atomic request, and settles or releases in another.
 
 /** Has the states of any reservation, and replaces its requests. */
@@ -960,11 +973,7 @@ class _AtomicReservation extends LedgerReservation {
     Object.assign(this, { name: naming.holdName(this._id, undefined) });
   }
 
-  /** Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists. */
-  private _settlementKey(): string {
-    return `settle:${this._key() ?? this._id}`;
-  }
-
+  /** Every ledger stores the key, so none is charged twice, whichever other ledgers an attempt lists. */
   private _paymentCheck(): _PaymentCheck | undefined {
     return this._key() === undefined ? undefined : { settlementKey: this._settlementKey() };
   }
@@ -979,10 +988,11 @@ class _AtomicReservation extends LedgerReservation {
       for (const id of this._estimates.keys()) this._mayBeHeld.add(id);
       const check = this._paymentCheck();
       try {
-        await performAtomic(this._cluster._caller, commands, { key: `${this._id}:${renewals}` }, renewals > 0, check);
+        const options = { key: this._stepKey(`reserve-${renewals}`) };
+        await performAtomic(this._cluster._caller, commands, options, renewals > 0, check);
       } catch (error) {
         if (renewals === 0 && !(error instanceof OutcomeUnknown)) this._mayBeHeld.clear();
-        if (error instanceof Refused && (await this._showsPaid(error.details.payment))) return false;
+        if (mayBePaid(error) && (await this._showsPaid(error.details.payment))) return false;
         throw error;
       }
       if (await this._showsPaid(check?.payment)) return false;
@@ -1025,7 +1035,7 @@ class _AtomicReservation extends LedgerReservation {
 
   private async _ledgersPaid(key: string): Promise<string[]> {
     const ids = [...this._estimates.keys()];
-    const results = await lookUp(this._cluster._caller, ids, this._settlementKey());
+    const results = await lookUpLedgers(this._cluster._caller, ids, this._settlementKey());
     const paid = ids.filter((_, place) => {
       const result = results[place];
       if (keyIsUsed.includes(result instanceof HoldfastError ? result.code : result)) return true;
@@ -1053,7 +1063,7 @@ class _AtomicReservation extends LedgerReservation {
     if (this._mayBeHeld.size === this._estimates.size) {
       const commands = [...this._mayBeHeld].map((id) => this._ledger(id).prepare("release", { hold: this.name }));
       try {
-        await performAtomic(this._cluster._caller, commands, { key: `release-all:${this._id}` }, true);
+        await performAtomic(this._cluster._caller, commands, { key: this._stepKey("release-all") }, true);
         this._mayBeHeld.clear();
       } catch (error) {
         if (!(error instanceof HoldfastError && ["refused", "erased"].includes(error.code))) {

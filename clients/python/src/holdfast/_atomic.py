@@ -9,6 +9,8 @@ from typing import Any, Generic
 
 from ._arguments import _encoded, _require, _require_optional, _search
 from ._attempts import _Request
+from ._batches import _require_remembered
+from ._keys import _combined_key
 from ._requests import _key_field, _new_command
 from ._results import Prepared, _Result
 from ._retries import _Caller
@@ -36,7 +38,8 @@ class _AtomicRequest(Generic[_Result]):
         self._content = _encoded({"kind": kind, "commands": parts})
         # The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
         id = min(part["id"] for part in parts)
-        self.command = _new_command(kind, id, key) if any("command" in part for part in parts) else None
+        self._changed = [part["id"] for part in parts if "command" in part]
+        self.command = _new_command(kind, id, key) if self._changed else None
 
     async def send(self, wait: int | None = None, is_urgent: bool = False, deadline: float = math.inf) -> list[_Result]:
         _require_optional("wait", wait)
@@ -47,6 +50,8 @@ class _AtomicRequest(Generic[_Result]):
         request = _Request(
             "POST", path, "results", self._content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
         )
+        if self.command:
+            await _require_remembered(self._caller, self.command, self._changed)
         document = await self._caller._perform(request, self.command, deadline)
         self.payment = document.get("payment")
         replayed: dict[str, Any] = {"replayed": document.get("replayed", False)}
@@ -66,7 +71,15 @@ def _atomic_request(caller: _Caller, prepared: Iterable[Prepared[_Result]], key:
         raise ValueError(f"an atomic request is for one kind, not for {' and '.join(sorted(kinds))}")
     for part in parts:
         part.pop("key", None)
-    if key is None:
-        # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
-        key = f"{sum(int(each.key.replace('-', ''), 16) for each in requests if each.key):x}"
-    return _AtomicRequest(caller, kinds.pop(), parts, [each._result for each in requests], key)
+    results = [each._result for each in requests]
+    if key is not None:
+        return _AtomicRequest(caller, kinds.pop(), parts, results, key)
+    # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
+    key = _combined_key([each.key for each in requests if each.key])
+    request = _AtomicRequest(caller, kinds.pop(), parts, results, key)
+    commands = [each._command for each in requests if each._command]
+    if request.command:
+        request.command.is_handed_over = any(each.is_handed_over for each in commands)
+    for each in commands:
+        each.is_handed_over = True
+    return request

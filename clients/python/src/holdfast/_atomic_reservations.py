@@ -7,9 +7,10 @@ import time
 from typing import Any
 
 from ._atomic import _AtomicRequest
+from ._batches import _look_up
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._notes import _storable_note
-from ._payments import _KEY_IS_USED, _key_paid_another_call, _key_used_up, _key_without_history, _look_up, _Payment
+from ._payments import _KEY_IS_USED, _key_paid_another_call, _key_used_up, _key_without_history, _Payment
 from ._requests import _receipt
 from ._reservations import _RAN_OUT, _RELEASE_IN_DEFAULT, _RENEWALS_MAX, LedgerReservation
 from ._results import Receipt
@@ -25,12 +26,9 @@ class _AtomicReservation(LedgerReservation):
         if payment:
             self.name = payment.hold_name(self._id, None)
 
-    def _settlement_key(self) -> str:
-        """Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists."""
-        return f"settle:{self._key or self._id}"
-
     def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
         parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
+        # Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists.
         settlement_key = self._settlement_key() if self._key and command != "release" else None
         return _AtomicRequest(self._caller, "ledger", parts, [_receipt] * len(parts), key, settlement_key)
 
@@ -39,14 +37,14 @@ class _AtomicReservation(LedgerReservation):
         bodies = {id: {**estimate, **shared} for id, estimate in self._estimates.items()}
         for renewals in range(_RENEWALS_MAX + 1):
             live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
-            request = self._request("reserve", bodies, f"{self._id}:{renewals}")
+            request = self._request("reserve", bodies, self._step_key(f"reserve-{renewals}"))
             self._may_be_held = list(bodies)
             try:
                 await request.send(is_urgent=renewals > 0)
             except HoldfastError as error:
                 if renewals == 0 and not isinstance(error, OutcomeUnknown):
                     self._may_be_held = []
-                if isinstance(error, Refused) and await self._shows_paid(error.details.get("payment")):
+                if error.code in ("refused", "keys-full") and await self._shows_paid(error.details.get("payment")):
                     return False
                 raise
             if await self._shows_paid(request.payment):
@@ -87,7 +85,7 @@ class _AtomicReservation(LedgerReservation):
 
     async def _ledgers_paid(self, key: str) -> list[str]:
         ids = list(self._estimates)
-        results = await _look_up(self._caller, ids, self._settlement_key())
+        results = await _look_up(self._caller, [("ledger", id, self._settlement_key()) for id in ids])
         paid = []
         for id, result in zip(ids, results, strict=True):
             if (result.code if isinstance(result, HoldfastError) else result) in _KEY_IS_USED:
@@ -112,7 +110,7 @@ class _AtomicReservation(LedgerReservation):
         if len(self._may_be_held) == len(self._estimates):
             bodies = {id: {"hold": self.name} for id in self._may_be_held}
             try:
-                await self._request("release", bodies, f"release-all:{self._id}").send(None, True, deadline)
+                await self._request("release", bodies, self._step_key("release-all")).send(None, True, deadline)
                 self._may_be_held = []
             except HoldfastError as error:
                 if error.code not in ("refused", "erased"):

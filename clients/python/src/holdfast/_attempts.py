@@ -61,6 +61,11 @@ class _Command:
     may_have_happened: bool = False
     # Whether the caller chose the key.
     has_own_key: bool = False
+    # Whether its key may have been sent without this object's knowledge.
+    is_handed_over: bool = False
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, is_handed_over=True)
 
     @property
     def identity(self) -> tuple[str, str, str | None]:

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import collections
 import math
+import operator
 import time
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from ._arguments import _require_optional, _search
-from ._attempts import _Failure, _Request
-from ._errors import HoldfastError
+from ._arguments import _encoded, _require_optional, _search
+from ._attempts import _Command, _Failure, _Request
+from ._errors import HoldfastError, OutcomeUnknown
+from ._keys import _KEY_EXPIRED, _may_be_forgotten
 from ._results import Prepared, _Result
 from ._retries import _Attempts, _Caller
+
+_KEY_IS_KNOWN = ("accepted", "refused", "request-id-conflict", "erased")
 
 
 class _Item:
@@ -41,7 +45,9 @@ async def _perform_batch(
     bytes_max = caller._batch_bytes_max
     answered_at = time.monotonic()
     while waiting:
-        part = _take_part(waiting, caller._batch_count_max, bytes_max)
+        part = await _without_forgotten(caller, _take_part(waiting, caller._batch_count_max, bytes_max))
+        if not part:
+            continue
         attempts = _Attempts(caller, head.wait, deadline)
         too_large = await _perform_part(caller, attempts, part, head)
         if too_large:
@@ -56,6 +62,41 @@ async def _perform_batch(
     for item in waiting:
         item.result, _ = caller._note_failure(item.command, unsent)
     return [item.result for item in items]
+
+
+async def _look_up(caller: _Caller, keys: list[tuple[str, str, str | None]]) -> list[str | HoldfastError]:
+    """What has happened under each key, which is given with its kind and its entity."""
+    lookups = [{"kind": kind, "id": id, "outcomeOf": key} for kind, id, key in keys]
+    requests: list[Prepared[str]] = [Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups]
+    return await _perform_batch(caller, requests, is_urgent=True)
+
+
+def _forgotten(command: _Command, outcomes: list[str | HoldfastError]) -> OutcomeUnknown | None:
+    """The error for a command with an old generated key, unless a lookup shows that its result will be replayed."""
+    if any((each.code if isinstance(each, HoldfastError) else each) in _KEY_IS_KNOWN for each in outcomes):
+        return None
+    expired = HoldfastError(504, {"code": "key-expired", "message": _KEY_EXPIRED})
+    error = next((each for each in outcomes if isinstance(each, HoldfastError)), expired)
+    return OutcomeUnknown(error.status, error.details, command.key or "")
+
+
+async def _require_remembered(caller: _Caller, command: _Command, ids: list[str]) -> None:
+    """Raises if sending the command to these entities could apply it a second time."""
+    if _may_be_forgotten(command):
+        kind, _, key = command.identity
+        if error := _forgotten(command, await _look_up(caller, [(kind, id, key) for id in ids])):
+            raise error
+
+
+async def _without_forgotten(caller: _Caller, items: list[_Item]) -> list[_Item]:
+    """Does the same for a part of a batch, and returns the requests that can be sent."""
+    old = {item: item.command for item in items if item.command and _may_be_forgotten(item.command)}
+    if not old:
+        return items
+    outcomes = await _look_up(caller, [command.identity for command in old.values()])
+    for (item, command), outcome in zip(old.items(), outcomes, strict=True):
+        item.result = _forgotten(command, [outcome])
+    return [item for item in items if item not in old or item.result is None]
 
 
 async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request) -> list[_Item]:

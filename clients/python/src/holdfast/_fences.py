@@ -6,9 +6,9 @@ ledgers, with a command that is always refused. The ledger then admits either th
 
 from __future__ import annotations
 
-from ._batches import _perform_batch
+from ._batches import _look_up, _perform_batch
 from ._errors import HoldfastError, Refused
-from ._payments import _KEY_IS_USED, _has_tag, _is_tagged, _look_up, _Payment
+from ._payments import _KEY_IS_USED, _has_tag, _is_tagged, _Payment
 from ._requests import _EntityRequests, _Preparer
 from ._retries import _Caller
 
@@ -28,7 +28,7 @@ async def _fence(caller: _Caller, ids: list[str], key: str, payment: _Payment) -
         if result.code not in _KEY_IS_USED:
             raise result
         # The key of a different call serves as a fence too, once it has committed.
-        [outcome] = await _look_up(caller, [id], key)
+        [outcome] = await _look_up(caller, [("ledger", id, key)])
         if isinstance(outcome, HoldfastError) and outcome.code not in _KEY_IS_USED:
             raise outcome
         if outcome == "unused" or (outcome != "refused" and await payment.is_made_on(id)):

@@ -16,7 +16,7 @@ from typing import Any
 
 from ._arguments import _encoded
 from ._atomic import _atomic_request
-from ._batches import _perform_batch
+from ._batches import _look_up
 from ._errors import HoldfastError, NotCommitted
 from ._results import Prepared
 from ._retries import _Caller
@@ -34,12 +34,6 @@ def _digest(text: str) -> str:
     for byte in text.encode():
         value = (value ^ byte) * _FNV_PRIME & _FNV_MASK
     return f"{value:032x}"
-
-
-async def _look_up(caller: _Caller, ids: list[str], key: str) -> list[str | HoldfastError]:
-    lookups = [{"kind": "ledger", "id": id, "outcomeOf": key} for id in ids]
-    requests: list[Prepared[str]] = [Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups]
-    return await _perform_batch(caller, requests, is_urgent=True)
 
 
 def _has_tag(id: str) -> bool:
@@ -165,7 +159,7 @@ class _Payment:
 
     async def is_made(self, first: str) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
-        results = await _look_up(self._caller, list(self._estimates), f"settle:{self._key}")
+        results = await _look_up(self._caller, [("ledger", id, f"settle:{self._key}") for id in self._estimates])
         codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
         outcomes = dict(zip(self._estimates, codes, strict=True))
         # On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
@@ -12,6 +11,8 @@ from urllib.parse import quote
 
 from ._arguments import _encoded, _require_optional, _search
 from ._attempts import _Command, _Request
+from ._batches import _require_remembered
+from ._keys import _new_key
 from ._results import Erased, Prepared, Receipt, Snapshot
 from ._retries import _Caller
 
@@ -27,12 +28,12 @@ def _receipt(answer: Any) -> Receipt[Any]:
 
 def _new_command(kind: str, id: str, key: str | None) -> _Command:
     if key is None:
-        return _Command(kind, id, str(uuid.uuid4()))
+        return _Command(kind, id, _new_key())
     if isinstance(key, bool):
         raise TypeError(f"a key is a string, not {key}")
     if isinstance(key, (bytes, bytearray)):
         key = key.decode("latin-1")
-    return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True)
+    return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True, is_handed_over=True)
 
 
 def _reply(answer: Any) -> Any:
@@ -88,6 +89,7 @@ class _EntityRequests:
         request = _Request(
             "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
         )
+        await _require_remembered(self._caller, command, [self.id])
         return _receipt(await self._caller._perform(request, command))
 
     async def ask(self, name: str, body: Any, is_local: bool) -> Any:
@@ -110,6 +112,7 @@ class _EntityRequests:
 
     async def erase(self, command: _Command) -> Erased:
         request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
+        await _require_remembered(self._caller, command, [self.id])
         erased: Erased = await self._caller._perform(request, command)
         return erased
 

@@ -17,6 +17,7 @@ from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._fences import _fence, _ledgers_to_fence
 from ._frozen import _TOO_LATE, _FreezableList, _frozen
+from ._keys import _KEY_MARK, _new_key
 from ._notes import _storable_note
 from ._payments import _has_tag, _Payment
 from ._requests import _EntityRequests, _Preparer
@@ -254,6 +255,13 @@ class LedgerReservation:
     def _prepared(self, id: str, command: str, body: dict[str, Any], key: str) -> Prepared[Receipt[Any]]:
         return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
 
+    def _step_key(self, step: str) -> str:
+        """It has no time, so it is sent at any age. That is safe, because a hold ends only once."""
+        return f"{_KEY_MARK}{step}:{self._id}"
+
+    def _settlement_key(self) -> str:
+        return f"settle:{self._key}" if self._key else self._step_key("settle")
+
     def _payment(self) -> _Payment | None:
         amounts = {id: estimate.get("by", 0) for id, estimate in self._estimates.items()}
         return _Payment(self._caller, self._key, amounts) if self._key else None
@@ -287,8 +295,10 @@ class LedgerReservation:
             # A hold starts after its request is sent, so this needs no comparison with a node's clock.
             live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
             try:
-                replies = await self._reserve_on_all(f"{self._id}:{renewals}" if renewals else self._id)
-            except Refused:
+                replies = await self._reserve_on_all(self._step_key(f"reserve-{renewals}"))
+            except HoldfastError as error:
+                if error.code not in ("refused", "keys-full"):
+                    raise
                 if payment and await payment.is_made(first):
                     return False
                 if payment and await self._change_group(payment):
@@ -345,7 +355,7 @@ class LedgerReservation:
         """
         for hold, first in attempts.items():
             for ids in ([first], [id for id in self._estimates if id != first]):
-                requests = [self._prepared(id, "release", {"hold": hold}, os.urandom(10).hex()) for id in ids]
+                requests = [self._prepared(id, "release", {"hold": hold}, _new_key()) for id in ids]
                 for result in await _perform_batch(self._caller, requests, is_urgent=True):
                     if isinstance(result, HoldfastError) and not isinstance(result, Refused):
                         raise result
@@ -411,7 +421,7 @@ class LedgerReservation:
             self._to_fence = []
         first = _EntityRequests(self._caller, "ledger", self._first_ledger())
         wait = self._wait if self._settlement["also"] and self._wait else None
-        command = first.command(f"settle:{self._key or self._id}")
+        command = first.command(self._settlement_key())
         return await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
 
     async def _send_settlement(self) -> HoldfastError | None:
@@ -455,7 +465,7 @@ class LedgerReservation:
 
     async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
         ids = self._may_be_held
-        requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self._id}") for id in ids]
+        requests = [self._prepared(id, "release", {"hold": self.name}, self._step_key("release")) for id in ids]
         results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_urgent=True), strict=True)
         # These two mean that the hold is gone.
         errors = {

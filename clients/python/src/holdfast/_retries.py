@@ -349,7 +349,7 @@ class _Caller:
             refused.retry_after = failure.retry_after
             return refused, False
         error = (NotCommitted if failure.is_temporary else HoldfastError)(failure.status, failure.details)
-        return error, failure.is_temporary
+        return error, failure.is_temporary and error.code != "keys-full"
 
     async def _perform(self, request: _Request, command: _Command | None = None, deadline: float = math.inf) -> Any:
         """Tries the nodes until one answers."""

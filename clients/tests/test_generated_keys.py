@@ -1,0 +1,114 @@
+"""A generated key carries a mark, and an old one is only looked up, for all clients alike, against a node."""
+
+import json
+import pickle
+import re
+import time
+import urllib.request
+
+import pytest
+from conftest import Clients
+from drivers import Driver, add, atomic, batch, client, entity, hold, javascript, reserve
+from holdfast import Client, OutcomeUnknown, Receipt
+from holdfast.testing import LocalCluster
+
+EXPIRED = "OutcomeUnknown 504 key-expired"
+
+
+def send_as_proxy(url: str, path: str, body: object, key: str) -> None:
+    """A node never reads a key's time."""
+    fields = {"Idempotency-Key": key, "Content-Type": "application/json"}
+    urllib.request.urlopen(urllib.request.Request(url + path, json.dumps(body).encode(), fields)).close()
+
+
+def keys_of(url: str, kind: str, id: str) -> list[str]:
+    with urllib.request.urlopen(f"{url}/v1/entities/{kind}/{id}/events") as page:
+        return [event["requestID"] for event in json.load(page)["events"]]
+
+
+def test_every_key_that_a_client_makes_has_the_mark(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        id = f"marked:@{driver.name}"
+        began = int(time.time())
+        for call in [client(url), add(id=id), batch(add(id=id)), atomic(add(id=id))]:
+            driver.call(call)
+        seconds = [int(re.fullmatch(r"auto~(\d+)-[0-9a-f]+", key)[1]) for key in keys_of(url, "counter", id)]
+        assert len(seconds) == 3
+        assert began <= min(seconds) <= max(seconds) <= time.time()
+
+        with Client(url) as own:
+            own.ledger(id).add({"by": 1_000})
+        for is_atomic in (False, True):
+            for end in ("settle", "release"):
+                assert [driver.call(call) for call in (reserve(id, atomic=is_atomic), hold(end))] == [None, None]
+        assert [key[:5] for key in keys_of(url, "ledger", id)] == ["auto~"] * 9
+
+    clients.each(test)
+
+
+def test_an_old_key_is_replayed_or_fails_and_never_counts_twice(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        id = f"old:@{driver.name}"
+        used, together, unused = (f"auto~1000-{name}-{driver.name}" for name in ("used", "together", "unused"))
+        send_as_proxy(url, f"/v1/entities/counter/{id}/add", {"by": 1}, used)
+        commands = [{"id": id, "command": "add", "payload": {"by": 1}}]
+        send_as_proxy(url, "/v1/atomic", {"kind": "counter", "commands": commands}, together)
+        driver.call(client(url))
+
+        assert driver.call(add(id=id, key=used)) == 1
+        assert driver.call(atomic(add(id=id), key=together)) == [2]
+        assert driver.call(add(id=id, key=unused)) == EXPIRED
+        assert driver.call(atomic(add(id=id), key=unused)) == EXPIRED
+        assert driver.call(entity("erase", id, key=unused)) == EXPIRED
+        assert driver.call(batch(add(id=id, key=unused))) == [EXPIRED]
+        assert driver.call(batch(add(id=id, key=unused), add(id=id, key=used), add(id=id))) == [EXPIRED, 1, 3]
+        assert driver.call(add(id=id, key=f"auto~{int(time.time()) - 300}-recent-{driver.name}")) == 4
+
+    clients.each(test)
+
+
+def test_an_old_prepared_command_is_sent_unless_a_copy_may_have_been(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    with Client(url) as own:
+        counter = own.counter("prepared:@python")
+        with monkeypatch.context() as long_ago:
+            long_ago.setattr(time, "time", lambda: 1_000)
+            waiting, copied, together = (counter.prepare.add({"by": 1}) for _ in range(3))
+        results = own.batch([waiting, pickle.loads(pickle.dumps(copied))])
+        assert [type(each) for each in results] == [Receipt, OutcomeUnknown]
+        assert own.batch([waiting])[0].replayed
+        assert [own.atomic([together])[0].replayed for _ in range(2)] == [False, True]
+        assert counter.balance() == 2
+
+
+def test_an_old_prepared_command_is_sent_once_in_javascript(url: str) -> None:
+    program = """
+        const counter = client.counter("prepared:@javascript");
+        const { now } = Date;
+        Date.now = () => 1_000_000;
+        const [waiting, together] = [counter.prepare.add({ by: 1 }), counter.prepare.add({ by: 1 })];
+        Date.now = now;
+        for (const _ of [1, 2]) {
+          assert.equal((await client.batch([waiting]))[0].reply, 1);
+          assert.equal((await client.atomic([together]))[0].reply, 2);
+        }"""
+    assert javascript(program, url) == ""
+
+
+def test_without_room_for_keys_a_paid_call_is_still_known(clients: Clients, tmp_path, pytestconfig) -> None:
+    arguments = ["--kinds", "counter,ledger", "--tagged-kinds", "ledger", "--shards", "1", "--keys-max", "2"]
+    program = pytestconfig.getoption("--holdfast-program")
+    with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster, Client(cluster.urls) as own:
+        own.ledger("a:@t").add({"by": 1_000})
+        for is_atomic in (False, True):
+            with own.reserve({"a:@t": {"by": -100, "min": 0}}, key=f"paid-{is_atomic}", atomic=is_atomic):
+                pass
+
+        def test(driver: Driver) -> None:
+            driver.call(client(cluster.urls))
+            for is_atomic in (False, True):
+                assert driver.call(reserve("a:@t", key="new", atomic=is_atomic)) == "NotCommitted 503 keys-full"
+                assert driver.call(reserve("a:@t", key=f"paid-{is_atomic}", atomic=is_atomic)) is None
+                assert driver.call(hold("status")) == "duplicate"
+
+        clients.each(test)
+        assert own.ledger("a:@t").balance()["balance"] == 800
