@@ -143,7 +143,7 @@ struct ArchivedNode {
         configuration.logger.logLevel = .error
         (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (10, count)
         configuration.engine.unreadEntriesMax = 0
-        if isTagged { configuration.taggedKinds = [Wallet.kind] }
+        configuration.createsKindsWithoutTags = !isTagged
         let node = try await Node.start(configuration, kinds: [Wallet.self, Counter.self])
         try await node.waitUntilReady()
         return (node, try await node.entities(Wallet.self, shards: 2))

@@ -35,6 +35,7 @@ import Testing
         configuration.listenAddress = "127.0.0.1:0"
         configuration.logger = .silent
         configuration.taggedKinds = tagged
+        configuration.createsKindsWithoutTags = true
         let node = try await Node.start(configuration, kinds: [Counter.self, Ledger.self])
         try await node.waitUntilReady()
         let shop = Shop(

@@ -30,7 +30,9 @@ import Testing
 
     private func settings(_ json: String) async throws -> NodeSettings { try await resolve(json).settings }
 
-    @Test func `ledgers run only if the setting kinds names them`() async throws {
+    @Test func `ledgers run unless the setting kinds leaves them out`() async throws {
+        #expect(try await resolve().settings.optionalKinds.map { $0.kind } == ["ledger"])
+        #expect(try await resolve(nil, "--kinds", "counter").settings.optionalKinds.isEmpty)
         #expect(try await resolve().settings.chosenKinds().map { $0.kind } == ["counter"])
         let chosen = try await resolve(nil, "--kinds", "ledger, counter").settings.chosenKinds()
         #expect(chosen.map { $0.kind } == ["counter", "ledger"])

@@ -48,15 +48,4 @@ import Testing
         let found = try findings(after: change)
         #expect(found.contains { $0.contains(words) }, "\(found)")
     }
-
-    @Test func `the kinds that the nodes run have tags, also during an upgrade`() {
-        var settings = CrashTestSettings(seed: 1, folder: "")
-        #expect(CounterLoad().taggedKinds(in: settings) == ["counter"])
-        #expect(ShellLoad().taggedKinds(in: settings) == ["counter"])
-        settings.nodeEnvironment["HOLDFAST_KINDS"] = "ledger,broken"
-        #expect(ShellLoad().taggedKinds(in: settings) == ["ledger"])
-        settings.earlierProgram = "earlier"
-        #expect(CounterLoad().taggedKinds(in: settings) == ["counter"])
-        #expect(ShellLoad().taggedKinds(in: settings) == ["ledger"])
-    }
 }

@@ -8,7 +8,7 @@ extension EndToEnd {
         @Test func `the command line reports refused changes and ignored fields`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne(
-                    arguments: ["--kinds", "counter,ledger", "--tagged-kinds", "counter,ledger", "--shards", "1"])
+                    arguments: ["--shards", "1"])
                 func send(_ kind: String, _ command: String, _ payload: String, _ options: String...) async throws
                     -> Stage.Result
                 {
@@ -35,8 +35,9 @@ extension EndToEnd {
 
         @Test func `the command line points out tags that do not do what they seem to`() async throws {
             try await Stage.run { stage in
-                let node = try await stage.startOne(
-                    arguments: ["--kinds", "counter,ledger", "--tagged-kinds", "counter", "--shards", "3"])
+                var launch = try stage.launch("node1", arguments: ["--tagged-kinds", "counter", "--shards", "3"])
+                launch.environment["HOLDFAST_KINDS_WITHOUT_TAGS"] = "1"
+                let node = try await stage.start(launch)
                 func run(_ line: String) async throws -> Stage.Result {
                     try await stage.run(line.components(separatedBy: " "), at: node)
                 }

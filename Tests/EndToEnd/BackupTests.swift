@@ -47,7 +47,7 @@ extension EndToEnd {
                 #expect(await load.waitForExit(timeout: hangLimit) == .code(0))
                 let manifest = try JSONValue.parse(
                     String(decoding: stage.content(backup + "/manifest.json"), as: UTF8.self))
-                #expect(manifest["shards"]?.array?.count == 10, "\(manifest)")
+                #expect(manifest["shards"]?.array?.count == 20, "\(manifest)")
                 #expect(try await stage.run(["journal", "verify", "--from", backup]).exit == .code(0))
                 // Commands that are answered later are not in the backup.
                 _ = try await stage.increment("c3", by: 1_000, at: nodes[0])
@@ -125,7 +125,7 @@ extension EndToEnd {
             async throws
         {
             try await Stage.run { stage in
-                let node = try await stage.startOne()
+                let node = try await stage.startOne(arguments: ["--kinds", "counter"])
                 let cluster = try await Cluster.connect(to: [node.address])
                 let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
                 let receipt = try await counters["a"].send(Counter.Increment(by: 1))

@@ -199,7 +199,7 @@ extension EndToEnd {
                 try await page.expect("$('care-note').textContent", has: "node 1 cannot be removed")
                 _ = try await page.value(
                     of: "(document.querySelector('#map button').click(), $('move').requestSubmit())")
-                try await page.expect("$('care-note').textContent", has: "Move counter/0: decided.")
+                try await page.expect("$('care-note').textContent", has: "Move ledger/0: decided.")
             }
         }
 
@@ -222,7 +222,7 @@ extension EndToEnd {
                 _ = try await page.value(of: send)
                 try await page.expect("$('outcome').textContent", has: "not committed. Nothing happened.")
                 #expect(
-                    try await page.value(of: "new Set(keys).size === 1 && keys.length > 1 && keys[0].length === 32")
+                    try await page.value(of: "new Set(keys).size === 1 && keys.length > 1 && /^auto~/.test(keys[0])")
                         == "true")
 
                 // A proxy's: the command may have reached the node.

@@ -10,7 +10,7 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let node = try await stage.startOne(arguments: ["--kinds", "counter,ledger", "--shards", "1"])
                 let other = try await stage.start(
-                    stage.launch("node2", seeds: [node.address], arguments: ["--shards", "1"]))
+                    stage.launch("node2", seeds: [node.address], arguments: ["--kinds", "counter", "--shards", "1"]))
                 @discardableResult func run(_ words: String..., exit: Int32 = 0) async throws -> Stage.Result {
                     let result = try await stage.run(words, at: node)
                     try #require(result.exit == .code(exit), "\(result)")

@@ -30,7 +30,8 @@ extension EndToEnd {
                 let second = stage.folder + "/second.jsonl"
                 #expect(
                     try await stage.run(["journal", "export", "--data", launch.data, "--to", second]).exit == .code(0))
-                #expect(try records(file) == records(second) && records(file).count == 3)
+                #expect(try records(file) == records(second))
+                #expect(try records(file).count { $0.contains("counter/") } == 3)
                 // Saved by Windows or an editor: other line ends, a byte order mark, an empty line at the end.
                 let saved = stage.folder + "/saved.jsonl"
                 let text = String(decoding: try stage.content(file), as: UTF8.self)
@@ -48,7 +49,7 @@ extension EndToEnd {
 
         @Test func `an import with a broken line names it and creates nothing`() async throws {
             try await Stage.run { stage in
-                let node = try await stage.startOne()
+                let node = try await stage.startOne(arguments: ["--kinds", "counter"])
                 for number in 0..<5 { _ = try await stage.increment("c\(number)", by: 1, at: node) }
                 _ = try await stage.increment("c0", by: 1, at: node)
                 let file = stage.folder + "/e.jsonl"

@@ -42,7 +42,7 @@ extension EndToEnd {
             async throws
         {
             try await Stage.run { stage in
-                let first = try await stage.startOne(arguments: ["--shards", "1"])
+                let first = try await stage.startOne(arguments: ["--kinds", "counter", "--shards", "1"])
                 // With one replica each, a single node's loss takes some shards away.
                 try await Cluster.connect(to: [first.address]).closing {
                     _ = try await $0.change(.registerKind(name: "ledger", shards: 4, replication: 1))

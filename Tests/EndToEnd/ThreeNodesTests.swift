@@ -137,12 +137,12 @@ extension EndToEnd {
 }
 
 extension Stage {
-    /// The address of the node that owns a counter, once the ten shards are spread over three nodes. In a settled
+    /// The address of the node that owns a counter, once the twenty shards are spread over three nodes. In a settled
     /// cluster the owners may still move, and a shard has none while it does.
     func owner(of id: String, in cluster: Cluster) async throws -> String? {
         let end = ContinuousClock.now + hangLimit
         var map = try await cluster.clusterMap()
-        while (1...3).map({ node in map.owners.count { $0 == UInt32(node) } }).sorted() != [3, 3, 4] {
+        while (1...3).map({ node in map.owners.count { $0 == UInt32(node) } }).sorted() != [6, 7, 7] {
             try #require(ContinuousClock.now < end, "the owners are not spread: \(map.owners)")
             try await Task.sleep(for: .milliseconds(50))
             map = try await cluster.clusterMap()

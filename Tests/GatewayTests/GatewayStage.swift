@@ -71,6 +71,7 @@ enum GatewayStage {
         var configuration = configuration("a", folder)
         configuration.effects = effects
         configuration.taggedKinds = taggedKinds
+        configuration.createsKindsWithoutTags = true
         // Otherwise a slow node counts as overloaded, and requests that are sent again lose their order.
         configuration.engine.backlogPatience = .seconds(hangLimit.components.seconds)
         let node = try await Node.start(configuration)

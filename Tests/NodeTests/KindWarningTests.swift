@@ -39,6 +39,7 @@ import Testing
         var configuration = NodeConfiguration(dataDirectory: directory)
         configuration.listenAddress = "127.0.0.1:0"
         configuration.taggedKinds = taggedKinds
+        configuration.createsKindsWithoutTags = true
         configuration.logger = Logger(label: "test") { _ in log }
         let node = try await Node.start(configuration, kinds: [kind])
         try await node.waitUntilReady()

@@ -24,6 +24,7 @@ import Testing
         var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
         configuration.listenAddress = "127.0.0.1:0"
         configuration.taggedKinds = isTagged ? ["counter"] : []
+        configuration.createsKindsWithoutTags = !isTagged
         let node = try await Node.start(configuration, kinds: [Counter.self])
         do {
             try await node.waitUntilReady()

@@ -30,6 +30,7 @@ import Testing
         var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
         configuration.listenAddress = "127.0.0.1:0"
         configuration.logger.logLevel = .critical
+        configuration.createsKindsWithoutTags = true
         let node = try await Node.start(configuration, kinds: kinds)
         do {
             try await node.waitUntilReady()

@@ -69,7 +69,6 @@ def shell(tmp_path: Path, pytestconfig: pytest.Config) -> Shell:
 @pytest.fixture(scope="session")
 def url(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[str]:
     """A node with ledgers. Tests share it, so each has its own ids."""
-    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
-    arguments += ["--tagged-kinds", "counter,ledger"]
+    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--shards", "2"]
     with LocalCluster(tmp_path_factory.mktemp("ledgers"), nodes=1, program=program, arguments=arguments) as cluster:
         yield cluster.urls[0]

@@ -365,8 +365,11 @@ def test_an_at_sign_means_nothing_in_a_kind_without_tags(
         steps = [block(each, key="call", atomic=False) for each in (ORDER, REFUND)]
         assert (ledgers.run(driver, *steps), ledgers.balances()) == (["settled"] * 2, [1000, 1000, 0])
 
-    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
-    with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster:
+    older = tmp_path / "without-tags"
+    program = pytestconfig.getoption("--holdfast-program")
+    older.write_text(f'#!/bin/sh\nHOLDFAST_KINDS_WITHOUT_TAGS=1 exec "{program}" "$@"\n')
+    older.chmod(0o755)
+    with LocalCluster(tmp_path, nodes=1, program=str(older), arguments=["--shards", "2"]) as cluster:
         clients.each(test)
 
 

@@ -95,7 +95,7 @@ def test_an_old_prepared_command_is_sent_once_in_javascript(url: str) -> None:
 
 
 def test_without_room_for_keys_a_paid_call_is_still_known(clients: Clients, tmp_path, pytestconfig) -> None:
-    arguments = ["--kinds", "counter,ledger", "--tagged-kinds", "ledger", "--shards", "1", "--keys-max", "2"]
+    arguments = ["--shards", "1", "--keys-max", "2"]
     program = pytestconfig.getoption("--holdfast-program")
     with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster, Client(cluster.urls) as own:
         own.ledger("a:@t").add({"by": 1_000})

@@ -85,7 +85,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'too few nodes run a kind, so losing one node could make the kind unavailable or lose its data'
-          runbook: 'Restart the nodes that the problem lists, one at a time, with a binary that runs the kind. For ledgers, pass `--kinds counter,ledger`. The cluster then creates the missing replicas automatically.'
+          runbook: 'Restart the nodes that the problem lists, one at a time, with a binary that runs the kind. For ledgers, leave out `--kinds`. The cluster then creates the missing replicas automatically.'
       - alert: HoldfastReplicaBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="replica-behind"})'
         for: 2m

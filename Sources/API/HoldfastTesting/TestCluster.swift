@@ -29,7 +29,7 @@ public actor TestCluster {
     /// - Parameters:
     ///   - nodes: 1 to 9. With three or more, the cluster survives the loss of one.
     ///   - kinds: the kinds that the nodes run.
-    ///   - taggedKinds: the names of the kinds that get tags, so that they accept atomic requests.
+    ///   - taggedKinds: as `NodeConfiguration.taggedKinds`. The kinds of a new cluster have tags anyway.
     ///   - shards: the number of shards of each kind.
     ///   - effects: the handlers of the entities' effects.
     ///   - body: uses the cluster, which ends with it.

@@ -109,7 +109,7 @@ public struct EngineSettings: Sendable {
     public var unreadEntriesMax = 1_000_000
     /// This node archives, so it trims nothing even before the cluster's archive has begun.
     package var expectsArchive = false
-    /// The kinds that this program runs only on request, each with a sentence that says how.
+    /// The kinds without which this node is ready, each with a sentence that says how the cluster gets it.
     package var optionalKinds: [String: String] = [:]
     /// A checkpoint is sent in pieces of this size.
     package var checkpointPieceBytes = 256 << 10

@@ -38,8 +38,8 @@ public protocol Entity: Codable, Sendable {
     /// The names of the timers that take effect before any later command or linearizable query of their entity, as the
     /// end of a rate limit's window must. Other timers can be late: after a failover, or behind many others.
     static var timersBeforeCommands: [String] { get }
-    /// Whether the kind is created with tags, which atomic requests need; false by default. Tags decide where entities
-    /// are stored, so a kind that exists without them can get them only through a restore.
+    /// Whether the kind must have tags, which atomic requests need; false by default. Every new kind has them, so this
+    /// only makes a node fail early in an older cluster, where a kind can get tags only through a restore.
     static var hasTags: Bool { get }
 
     /// The entity before its first event.

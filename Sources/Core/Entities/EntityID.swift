@@ -31,10 +31,11 @@ public struct EntityID: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The shard that contains this entity, of `count` shards of its kind. It never changes, as it decides where data
-    /// is stored. It ignores tags; for a tagged kind, use `KindRecord.shard(of:)`.
-    public func shard(of count: Int) -> Int {
+    /// is stored.
+    /// - Parameter hasTags: false for a kind of an older cluster that was created without tags.
+    public func shard(of count: Int, hasTags: Bool = true) -> Int {
         precondition(count > 0, "an entity cannot be in one of \(count) shards")
-        return Sharding(shards: count, isTagged: false).shard(of: bytes)
+        return Sharding(shards: count, isTagged: hasTags).shard(of: bytes)
     }
 
     public var description: String { String(decoding: bytes, as: UTF8.self) }

@@ -230,7 +230,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 "too few nodes run a kind, so losing one node could make the kind unavailable or lose its data",
                 """
                 Restart the nodes that the problem lists, one at a time, with a binary that runs the kind. For \
-                ledgers, pass `--kinds counter,ledger`. The cluster then creates the missing replicas \
+                ledgers, leave out `--kinds`. The cluster then creates the missing replicas \
                 automatically.
                 """
             )

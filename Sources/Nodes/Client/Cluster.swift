@@ -119,7 +119,7 @@ public final class Cluster: ClusterAccess, RequestSender, Service {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
         let timeout = Duration.seconds(10)
         var change = DirectoryChange(.registerKind(name: E.kind, shards: shards, replication: nil), request: .random())
-        change.isTagged = E.hasTags
+        change.isTagged = true
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout).decoded()
         if E.hasTags, map.kinds.contains(where: { $0.name == E.kind && !$0.isTagged }) { throw .notTagged(E.kind) }
         return EntityCollection(channel: self, timeout: timeout)

@@ -5,12 +5,12 @@ internal import HoldfastProtocol
 internal import Logging
 
 extension Node {
-    /// Creates a kind unless the cluster has it, and compares its tags with what this node expects.
+    /// Creates a kind unless the cluster has it, and fails if it lacks the tags that this node requires.
     func register(_ type: any Entity.Type, shards: Int, timeout: Duration = .seconds(10)) async throws(Failure) {
         let kind = type.kind
         let needsTags = type.hasTags || configuration.taggedKinds.contains(kind)
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
-        change.isTagged = needsTags
+        change.isTagged = needsTags || !configuration.createsKindsWithoutTags
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout)
             .decoded()
         guard let record = map.kinds.first(where: { $0.name == kind }) else { return }
@@ -23,10 +23,6 @@ extension Node {
                     + "\(type.hasTags ? "the declaration" : "it from the setting"), or restore a backup with "
                     + "`journal restore --tagged-kinds \(kind)`")
         }
-        guard record.isTagged, !needsTags else { return }
-        logger.warning(
-            "the kind has tags in this cluster, and the node uses them; add it to the node's setting tagged-kinds",
-            metadata: ["kind": "\(kind)"])
     }
 
     /// Warns about requests for tags that have no effect. They do not stop the node, because an application may add a

@@ -327,6 +327,17 @@ public final class Node: ClusterAccess, RequestSender, Service {
         return EntityCollection(channel: self, timeout: timeout)
     }
 
+    /// Registers a kind of `EngineSettings.optionalKinds`, if the cluster can take it now.
+    /// - Returns: whether the cluster has the kind.
+    package func addOptionalKind(_ kind: any Entity.Type) async throws(Failure) -> Bool {
+        let name = kind.kind
+        guard (try? await onLoop { $0.engine.mayAdd(name) }) == true else {
+            return (try? await onLoop { $0.engine.directory?.kind(name) != nil }) == true
+        }
+        try await registerWithDefaultShards(kind, timeout: .seconds(10))
+        return true
+    }
+
     private func registerWithDefaultShards(_ kind: any Entity.Type, timeout: Duration) async throws(Failure) {
         do {
             try await register(kind, shards: defaultShards, timeout: timeout)

@@ -4,6 +4,7 @@ internal import HoldfastClient
 public import HoldfastEngine
 package import HoldfastEntities
 package import HoldfastPrimitives
+internal import HoldfastTestSwitches
 public import Logging
 public import Tracing
 
@@ -42,11 +43,12 @@ public struct NodeConfiguration: Sendable {
     /// Performs the effects that entities ask for. Use the same handlers on every node, as each shard's owner runs
     /// them.
     public var effects = EffectHandlers()
-    /// The kinds that this node creates with tags, which atomic requests need. Use the same set on every node.
+    /// The kinds that must have tags, which atomic requests need. Registering one fails if the cluster has it without.
     ///
-    /// An entity type can declare the same with `hasTags`. An existing kind cannot get tags, except through a restore;
-    /// see `RestoreOptions.taggedKinds`.
+    /// Every new kind has tags. An older kind can get them only through a restore; see `RestoreOptions.taggedKinds`.
     public var taggedKinds: Set<String> = []
+    /// For tests of older clusters.
+    package var createsKindsWithoutTags = TestSwitch.kindsWithoutTags.isOn
     /// Times and limits of the core.
     public var engine = EngineSettings()
     /// Gets the node's log lines.

@@ -2,6 +2,7 @@ import HoldfastEngine
 import HoldfastEntities
 package import HoldfastJournal
 import HoldfastLedger
+import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 package import HoldfastShards
@@ -11,6 +12,15 @@ extension JournalReader {
     /// one is left out unless the journal has recorded its form.
     package func applicable(_ kinds: [KindRuntime]) throws -> [KindRuntime] {
         try kinds.filter { try $0.entity != Ledger.self || firstForm(ofKind: $0.name)?.id == $0.form?.id }
+    }
+
+    /// Whether this journal has a kind `ledger` whose events the built-in one cannot read.
+    package func hasApplicationLedgers() throws -> Bool {
+        guard let form = try firstForm(ofKind: Ledger.kind) else {
+            // The built-in ledgers have always recorded their form, right after a shard's first entry.
+            return try shards().contains { ShardID($0.shard)?.kind == Ledger.kind && $0.commitIndex > LogIndex(1) }
+        }
+        return KindRuntime.withForms([Ledger.self])[0].form?.readsEvents(of: form) == false
     }
 
     /// An owner records its form before it decides much, so the first entries of a shard are enough.

@@ -231,7 +231,10 @@ struct CrashTestCommand: AsyncParsableCommand {
             }
         }
         let kinds = "HOLDFAST_KINDS"
-        if test != nil, variables[kinds] == nil { variables[kinds] = "counter,ledger" }
+        // The previous release creates a kind with tags only on request.
+        if earlier != nil {
+            variables.merge(["HOLDFAST_TAGGED_KINDS": variables[kinds] ?? Counter.kind]) { own, _ in own }
+        }
         if faults.contains(where: \.needsBrokenKind) { variables[kinds]? += ",\(Broken.kind)" }
         return variables
     }

@@ -11,7 +11,7 @@ package import ServiceLifecycle
 /// A program with Holdfast's commands: `holdfast` itself, or an application's own.
 package struct Program: Sendable {
     package var name: String
-    /// The kinds that its nodes run by default.
+    /// The kinds that its nodes register at their start.
     package var kinds: [any Entity.Type]
     /// The handlers of its entities' effects.
     package var effects = EffectHandlers()
@@ -43,7 +43,7 @@ package struct Program: Sendable {
 
     var isBuiltIn: Bool { name == Self.builtIn.name }
 
-    /// With those that its nodes run only if the setting `kinds` names them.
+    /// With the built-in ledgers, whose name a cluster may use for an application's kind.
     package var allKinds: [any Entity.Type] { kinds + (isBuiltIn ? [Ledger.self] : []) }
 
     /// This program's code for a kind of a cluster. An application's kind `ledger` is not the built-in one.

@@ -13,6 +13,7 @@ package enum TestSwitch: String, CaseIterable, Sendable {
     case clockOffsetFile = "HOLDFAST_CLOCK_OFFSET_FILE"
     case brokenKind = "HOLDFAST_BROKEN_KIND"
     case smallSteps = "HOLDFAST_SMALL_STEPS"
+    case kindsWithoutTags = "HOLDFAST_KINDS_WITHOUT_TAGS"
     case crashTestMinimum = "HOLDFAST_CRASH_TEST_MINIMUM"
 
     /// What the switch does, to follow its name in a sentence.
@@ -22,6 +23,8 @@ package enum TestSwitch: String, CaseIterable, Sendable {
         case .clockOffsetFile: "shifts the wall clock by the number of milliseconds in the file that it names"
         case .brokenKind: "adds a kind whose commands crash the process or never end"
         case .smallSteps: "makes background work begin after a few events, which slows the node"
+        case .kindsWithoutTags:
+            "creates kinds without tags, as older clusters have them, unless a setting requires tags"
         case .crashTestMinimum:
             """
             sets a crash test's minimum number of faults and of acknowledged commands between faults, given as \

@@ -65,8 +65,6 @@ package protocol CrashLoad {
     var kinds: [String] { get }
     /// Whether the checks wait until messages, effects and short timers are done.
     var waitsForWork: Bool { get }
-    /// The kinds that must accept atomic requests. The user's own setting takes precedence.
-    func taggedKinds(in settings: CrashTestSettings) -> [String]
     /// Runs all callers until `test.isEnding`.
     mutating func runCallers(in test: CrashTest) async
     /// Reads every entity, once the cluster has recovered.
@@ -108,8 +106,6 @@ package final class CrashTest: Sendable {
     ) async throws -> CrashTestReport {
         var settings = settings
         settings.minimum = try CrashTestMinimum.chosen()
-        let tagged = load.taggedKinds(in: settings).joined(separator: ",")
-        if !tagged.isEmpty { settings.nodeEnvironment.merge(["HOLDFAST_TAGGED_KINDS": tagged]) { own, _ in own } }
         try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
         let fleet = try await Fleet.make(settings)
         var clients: [Cluster] = []

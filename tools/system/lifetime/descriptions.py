@@ -141,7 +141,8 @@ def health(life: Life) -> Answers:
     doctor = life.cluster.run("doctor", *life.cluster.connection(), "--json")
     failed = [check for line in doctor.lines for check in line["checks"] if not check["well"]]
     # The life's own switch is a problem of the doctor's environment, not of the cluster.
-    found = {check["check"] for check in failed if "HOLDFAST_SMALL_STEPS" not in check["message"]}
+    switches = ("HOLDFAST_SMALL_STEPS", "HOLDFAST_KINDS_WITHOUT_TAGS")
+    found = {check["check"] for check in failed if not any(name in check["message"] for name in switches)}
     problems = {problem["name"] for problem in life.cluster.status()["problems"]}
     return {"doctor finds problems": bool(found), "GET /v1/cluster has problems": bool(problems)}
 

@@ -43,6 +43,8 @@ def found(life: Life) -> None:
     }
     if settings.has_small_steps:
         variables["HOLDFAST_SMALL_STEPS"] = "1"
+    if not settings.begins_with_tags:
+        variables["HOLDFAST_KINDS_WITHOUT_TAGS"] = "1"
     life.judge.note(shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]))
     os.environ.update(variables)
     if settings.archiver:

@@ -24,10 +24,6 @@ struct ApplicationLoad: CrashLoad {
 
     var kinds: [String] { workload.loads.map(\.kind) }
 
-    func taggedKinds(in settings: CrashTestSettings) -> [String] {
-        workload.loads.contains { $0.atomic != nil } ? kinds : []
-    }
-
     mutating func runCallers(in test: CrashTest) async {
         let callers = CrashCallers(workload.loads, test)
         self.callers = callers

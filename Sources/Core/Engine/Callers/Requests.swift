@@ -65,7 +65,7 @@ extension Engine {
             return forward(pending, to: .directory)
         }
         // A program that founds a cluster registers its kinds one by one, and serves HTTP meanwhile.
-        let isExpected = runtimes[kind] != nil && !StableName.isReserved(kind)
+        let isExpected = runtimes[kind] != nil && awaitsRegistration(of: kind)
         let known = router.kinds.keys.filter { !StableName.isReserved($0) }.sorted()
         let failure: RequestFailure =
             isExpected ? .unregistered(kind) : .unknownKind(kind, known: known, advice: settings.optionalKinds[kind])

@@ -212,8 +212,7 @@ extension Engine {
     /// without a majority do not count.
     var unservedKinds: [String] {
         runtimes.keys.sorted().filter { kind in
-            // The cluster's own kinds are registered at their first use.
-            guard let record = router.kinds[kind] else { return !StableName.isReserved(kind) }
+            guard let record = router.kinds[kind] else { return awaitsRegistration(of: kind) }
             return (0..<record.shards).contains { number in
                 let group = GroupID(record.firstGroup.rawValue + UInt32(number))
                 if let replica = replica(group) {

@@ -170,7 +170,7 @@ struct HTTPExample {
             response: #"{"counted": 1, "erased": 1, "changed": 0, "unknown": 0, "remaining": 0}"#),
         HTTPExample(
             operation: "atomic",
-            caption: "Count a call against two limits, on a node that was started with `--tagged-kinds counter`:",
+            caption: "Count a call against two limits:",
             target: "/v1/atomic", headers: ["Idempotency-Key: call-1"],
             body: """
                 {

@@ -322,18 +322,8 @@ struct JournalRestore: AsyncParsableCommand {
         let effects = (paused ?? []).map { "The effects of \($0) stay paused until: \(program) effects resume \($0)" }
         return (absent.map { [$0] } ?? []) + effects + [
             "The node keeps the name that it has at its first start, by default node-1.",
-            "Start it with: \(program) node --data \(data.shellWord)\(kindsOption(for: data))",
+            "Start it with: \(program) node --data \(data.shellWord)",
         ]
-    }
-
-    /// Empty unless the folder has kinds that this program runs only on request.
-    private static func kindsOption(for data: String) -> String {
-        let usual = Program.current.kinds.map { $0.kind }
-        let optional = KindRuntime.withForms(Program.current.allKinds.filter { !usual.contains($0.kind) })
-        guard !optional.isEmpty, let reader = try? JournalReader(directory: data) else { return "" }
-        defer { reader.close() }
-        guard let needed = try? reader.applicable(optional), !needed.isEmpty else { return "" }
-        return " --kinds " + (usual + needed.map(\.name)).joined(separator: ",")
     }
 }
 

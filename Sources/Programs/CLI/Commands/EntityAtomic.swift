@@ -18,7 +18,7 @@ struct EntityAtomic: AsyncParsableCommand {
                 {"id": "a:@acme", "command": "add", "payload": {"by": -5, "min": 0}},
                 {"id": "b:@acme", "command": "add", "payload": {"by": 5}}]}
 
-            The kind must have tags (see `node --tagged-kinds`), and all ids must have the same tag, here @acme. With \
+            All ids must have the same tag, here @acme. With \
             "query" instead of "command" in every item, the entities are read at one instant.
 
             Prints each id and its reply, separated by a tab. If an entity refuses its command, the exit code is 65.

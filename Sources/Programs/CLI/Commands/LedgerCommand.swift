@@ -12,7 +12,7 @@ struct LedgerCommand: AsyncParsableCommand {
         commandName: "ledger",
         abstract: "Change and read the built-in ledgers: balances with holds.",
         discussion: """
-            To use ledgers, start the nodes with --kinds counter,ledger. To spend credits, add a negative amount, \
+            To spend credits, add a negative amount, \
             and set the lowest allowed balance with --min. To use up a quota, add a positive amount, and set the \
             quota with --max. A refusal has exit code 65, and changes nothing. To load a file, use \
             `entity load ledger`.

@@ -13,7 +13,7 @@ struct NodeCommand: AsyncParsableCommand {
         CommandConfiguration(
             commandName: "node",
             abstract: Program.current.isBuiltIn
-                ? "Run a node that serves counters, and also ledgers if --kinds includes them."
+                ? "Run a node that serves counters and ledgers."
                 : "Run a node with the entities of this program.",
             discussion: """
                 A single node needs only --data. For several nodes, give each its own name, and give all of them \
@@ -67,7 +67,7 @@ struct NodeCommand: AsyncParsableCommand {
         let heals = settings.heal ?? false
         let run = NodeRun(
             configuration: configuration, httpPort: httpPort, kinds: try settings.chosenKinds(),
-            shards: settings.shards,
+            optionalKinds: await settings.applicableOptionalKinds(), shards: settings.shards,
             isJSON: output.json,
             services: { try await program.allServices(of: $0) + (heals ? [Healing(node: $0, logger: logger)] : []) }
         )
@@ -131,7 +131,8 @@ struct NodeRepair: AsyncParsableCommand {
         defer { bar.end() }
         let done = try await configuration.completingAdvice {
             try await NodeReplacement.replace(
-                configuration, try settings.chosenKinds(), replaces, timeout.duration,
+                configuration, try settings.chosenKinds() + settings.applicableOptionalKinds(), replaces,
+                timeout.duration,
                 { path in
                     if !output.json { StandardOutput.line("\(data) is set aside as \(path)") }
                     StandardOutput.flush()

@@ -16,6 +16,8 @@ struct NodeRun: Sendable {
     /// The gateway's port; nil for no HTTP.
     let httpPort: GatewayPort?
     let kinds: [any Entity.Type]
+    /// The kinds that it runs too, but adds to an existing cluster only once all members run them.
+    let optionalKinds: [any Entity.Type]
     /// The number of shards of each kind; nil for the cluster's, or the default.
     let shards: Int?
     let isJSON: Bool
@@ -72,7 +74,7 @@ struct NodeRun: Sendable {
         let starting = Task {
             // A client that has reached the node at its cluster port must be able to connect to its HTTP port too.
             try await Node.start(
-                configuration, kinds: kinds, defaultShards: shards ?? Self.shardsByDefault,
+                configuration, kinds: kinds + optionalKinds, defaultShards: shards ?? Self.shardsByDefault,
                 beforeListening: { try httpPort?.open() })
         }
         stop.onReceive { starting.cancel() }
@@ -133,21 +135,43 @@ struct NodeRun: Sendable {
             do {
                 try await cancelWhenGracefulShutdown {
                     try await node.waitUntilReady()
-                    for kind in run.kinds { try await register(kind) }
+                    var missing = try await add(run.optionalKinds)
+                    for kind in run.kinds { try await retrying { () throws(Failure) in try await register(kind) } }
                     try await application.waitUntilStarted()
                     let http = await gateway?.waitUntilListening()
                     // If the gateway has no address, it has failed, and its error ends the node.
                     if gateway == nil || http != nil { announceReady(http) }
+                    while !missing.isEmpty {
+                        try await Task.sleep(for: .seconds(1))
+                        missing = try await add(missing)
+                    }
                 }
             } catch is CancellationError {}
         }
 
+        /// - Returns: the kinds that the cluster cannot take yet.
+        private func add(_ kinds: [any Entity.Type]) async throws -> [any Entity.Type] {
+            var missing: [any Entity.Type] = []
+            for kind in kinds {
+                do {
+                    let isAdded = try await retrying { () throws(Failure) in try await node.addOptionalKind(kind) }
+                    if !isAdded { missing.append(kind) }
+                } catch let failure as Failure {
+                    // For example, the cluster has no room for more shards. Its other kinds must go on.
+                    run.logger.warning(
+                        "the cluster cannot add a kind",
+                        metadata: ["kind": "\(kind.kind)", "error": "\(failure.message)"])
+                }
+            }
+            return missing
+        }
+
         /// Waits for a cluster that has no majority yet.
-        private func register(_ kind: any Entity.Type) async throws {
+        private func retrying<Value>(_ registration: () async throws(Failure) -> Value) async throws -> Value {
             var isFirst = true
             while true {
                 do throws(Failure) {
-                    return try await register(kind, shards: try await shardCount(of: kind.kind))
+                    return try await registration()
                 } catch {
                     // Registering twice does no harm.
                     let passing: [Failure.Code] = [.unavailable, .timedOut, .overloaded, .outcomeUnknown]
@@ -161,8 +185,8 @@ struct NodeRun: Sendable {
             }
         }
 
-        private func register<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) {
-            _ = try await node.entities(kind, shards: shards)
+        private func register<E: Entity>(_ kind: E.Type) async throws(Failure) {
+            _ = try await node.entities(kind, shards: try await shardCount(of: kind.kind))
         }
 
         private func shardCount(of kind: String) async throws(Failure) -> Int {

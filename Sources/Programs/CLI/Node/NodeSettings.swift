@@ -47,7 +47,7 @@ struct NodeSettings {
                 throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
             }
         }
-        let running = try chosenKinds().map { $0.kind }
+        let running = try (chosenKinds() + optionalKinds).map { $0.kind }
         if let unknown = parts.node.taggedKinds.subtracting(running).min() {
             throw .usage(
                 "tagged-kinds has “\(unknown)”, which this node does not run; it runs \(running.joined(separator: ",")). See --kinds"
@@ -71,7 +71,10 @@ struct NodeSettings {
         list.split(separator: ",", omittingEmptySubsequences: false).map { $0.trimmingCharacters(in: .whitespaces) }
     }
 
-    /// The kinds that the node runs.
+    /// The built-in ledgers, unless the setting `kinds` decides about them.
+    var optionalKinds: [any Entity.Type] { Program.current.isBuiltIn && kinds == nil ? [Ledger.self] : [] }
+
+    /// The kinds that the node runs, and registers at its start.
     func chosenKinds() throws(CommandFailure) -> [any Entity.Type] {
         let program = Program.current
         guard let kinds else { return program.kinds }
@@ -200,9 +203,9 @@ struct NodeSettings {
         var configuration = parts.node
         configuration.effects = Program.current.effects
         configuration.logger = logger
-        if Program.current.isBuiltIn {
+        if Program.current.isBuiltIn, try !chosenKinds().contains(where: { $0 == Ledger.self }) {
             configuration.engine.optionalKinds[Ledger.kind] =
-                "For the built-in ledgers, start the nodes with --kinds counter,ledger"
+                "A cluster gets the built-in ledgers once it is finalized, and no node's --kinds leaves them out"
         }
         configuration.engine.retainedEntriesByKind = try retainedEntriesByKind()
         configuration.tls = try tls()

@@ -147,15 +147,14 @@ extension Setting {
         Setting(
             "kinds", \.kinds, .names, "names",
             """
-            The entity kinds to run, separated by commas, as in counter,ledger. By default, the standard binary \
-            runs only counters, and an application runs all of its kinds.
+            The entity kinds to run, separated by commas, as in counter,ledger. By default, a binary runs all of \
+            its kinds. An existing cluster then gets the built-in ledgers once it is finalized and all members run them.
             """),
         Setting(
             "tagged-kinds", \.taggedKinds, .names, "names",
             """
-            The kinds to create with tags enabled, separated by commas. A tag is a part of an ID, such as @acme in \
-            credit:@acme. Entities with the same tag are stored in the same shard, so one atomic request can \
-            change them together. To enable tags for an existing kind, use `journal restore --tagged-kinds`.
+            The kinds that must have tags, separated by commas. The node exits if the cluster has one of them without. \
+            Every new kind has tags, and an older one gets them with `journal restore --tagged-kinds`.
             """
         ) { $0.node.taggedKinds = Set(NodeSettings.names(in: $1)) },
         Setting(

@@ -19,8 +19,6 @@ package struct CounterLoad: CrashLoad {
 
     package init() {}
 
-    package func taggedKinds(in settings: CrashTestSettings) -> [String] { kinds }
-
     package mutating func runCallers(in test: CrashTest) async {
         // Every other caller has a session. New shards have not forgotten any, so each has epoch 0.
         names.sessions = (0..<test.settings.callers).map {

@@ -12,12 +12,6 @@ package struct ShellLoad: CrashLoad {
 
     package init() {}
 
-    package func taggedKinds(in settings: CrashTestSettings) -> [String] {
-        let kinds = settings.nodeEnvironment["HOLDFAST_KINDS"] ?? "counter"
-        let running = kinds.split { $0 == "," || $0.isWhitespace }.map(String.init)
-        return ["counter", "ledger"].filter { running.contains($0) }
-    }
-
     package mutating func runCallers(in test: CrashTest) async {
         guard let workload = test.workload else { return }
         while !test.isEnding, !Task.isCancelled, await !workload.isOver {
