@@ -75,14 +75,10 @@ import Testing
     }
 
     @Test(arguments: [[], ["ledger"]] as [Set<String>])
-    func `an erasure without a kind leaves the kinds without tags`(tagged: Set<String>) async throws {
+    func `an erasure without a kind covers the kinds without tags too`(tagged: Set<String>) async throws {
         try await withShop(tagged: tagged) { shop in
-            if tagged.isEmpty {
-                await #expect(throws: CommandFailure.self) { try await shop.erase("--tag @acme --yes") }
-            } else {
-                try await shop.erase("--tag @acme --yes")
-            }
-            #expect(try await shop.counts() == [2, tagged.isEmpty ? 4 : 2])
+            try await shop.erase("--tag @acme --yes")
+            #expect(try await shop.counts() == [1, 2])
         }
     }
 

@@ -58,7 +58,6 @@ extension EndToEnd {
                 #expect(try await !run("entity erase counter --prefix rate:@user:").errors.contains("inside a tag"))
                 #expect(try await run("entity erase counter --tag @users --yes --count 1").exit == .code(0))
                 let create = ["token", "create", "--role", "read", "--file", stage.folder + "/tokens.json"]
-                #expect(try await stage.run(create + ["a", "--prefix", "credit:@12"]).errors.contains("--tag @12"))
                 #expect(try await stage.run(create + ["b", "--tag", "12"]).exit == .code(64))
             }
         }

@@ -154,6 +154,37 @@ import Testing
         }
     }
 
+    @Test func `a prefix that ends inside a tag allows only that tag, and erases nothing by itself`() async throws {
+        let limits = ["12": AccessLimits(prefixes: ["a:@12"]), "any": AccessLimits(prefixes: ["a:@"])]
+        try await run(limits) { (ask) async throws in
+            let (own, other) = (["a:@12", "a:@12:x"], ["a:@123", "a:@123:x"])
+            for id in own + other + ["b:@12"] {
+                let path = "/v1/entities/counter/\(id)/increment"
+                #expect(try await ask("12", "POST", path, #"{"by":0}"#).status == (own.contains(id) ? 200 : 403))
+                #expect(try await ask("all", "POST", path, #"{"by":1}"#).status == 200)
+            }
+            func ids(_ token: String, _ path: String, in list: String = "entities") async throws -> Set<String> {
+                Set((try await ask(token, "GET", path, nil).json[list]?.array ?? []).compactMap { $0["id"]?.string })
+            }
+            for query in ["", "?prefix=a:", "?prefix=a:@1", "?prefix=a:@12", "?tag=@12"] {
+                #expect(try await ids("12", "/v1/entities/counter\(query)") == Set(own), "\(query)")
+            }
+            for query in ["prefix=a:@123", "tag=@123"] {
+                #expect(try await ask("12", "GET", "/v1/entities/counter?\(query)", nil).status == 403)
+            }
+            #expect(try await ids("12", "/v1/events/counter", in: "events") == Set(own))
+            #expect(try await ask("12", "GET", "/v1/aggregates/counter?sum=balance", nil).json["sum"] == 2)
+            #expect(try await ids("any", "/v1/entities/counter") == Set(own + other))
+            #expect(try await ids("any", "/v1/entities/counter?prefix=a:@12") == Set(own + other))
+
+            let refused = try await ask("all", "DELETE", "/v1/entities/counter?prefix=a:@12&count=4", nil)
+            #expect(refused.status == 400 && refused.body.contains("--tag @12"))
+            #expect(try await ask("12", "DELETE", "/v1/entities/counter?prefix=a:@12&count=2", nil).status == 200)
+            #expect(try await ask("all", "DELETE", "/v1/entities/counter?prefix=a:@&count=2", nil).status == 200)
+            #expect(try await ids("all", "/v1/entities/counter") == ["b:@12"])
+        }
+    }
+
     @Test func `a tag selects exactly one customer, as a parameter and as the limit of a token`() async throws {
         let limits = [
             "12": AccessLimits(tags: ["@12"]), "two": AccessLimits(prefixes: ["a:"], tags: ["@12", "@123"]),

@@ -294,8 +294,17 @@ import Testing
         #expect(errors.count == 1 && ["“shop”", "“\(key)”", "“limits”"].allSatisfy { errors.joined().contains($0) })
     }
 
+    @Test(arguments: [#""kinds":["order"]"#, #""prefix":"shop:""#, #""limits":{"kinds":["order"]},"Tags":["@a"]"#])
+    func `a token with a limit outside of limits is refused`(fields: String) throws {
+        var tokens = AccessTokens()
+        _ = tokens.create(name: "shop", role: .write, created: "")
+        let edited = String(decoding: try JSON.encode(tokens), as: UTF8.self)
+            .replacing(#""role""#, with: fields + #","role""#)
+        #expect(try AccessTokens(json: Array(edited.utf8)).tokens[0].flaw?.contains("move it into “limits”") == true)
+    }
+
     @Test(arguments: [
-        #""kinds":["order"]"#, #""prefix":"shop:""#, #""Name":"Shop""#, #""limit":1000"#, #""_limits":{"kinds":[]}"#,
+        #""Name":"Shop""#, #""limit":1000"#, #""_limits":{"kinds":[]}"#,
         #""limits":{"kinds":["order"]},"limit":{}"#, #""note":1e999"#,
     ])
     func `any other unknown key keeps its token valid, and is logged even after the file is rewritten`(fields: String)

@@ -25,6 +25,14 @@ package struct Sharding: Hashable, Sendable {
         return nil
     }
 
+    /// The tag in which a prefix of IDs ends. Taken literally, `credit:@12` would also select `credit:@123`. A bare `@`
+    /// does not count, as it is meant to select all tags.
+    package static func lastTag(ofPrefix prefix: String) -> String? {
+        let bytes = Array(prefix.utf8)
+        guard let tag = tag(of: bytes), tag.count > 1, tag.endIndex == bytes.count else { return nil }
+        return String(decoding: tag, as: UTF8.self)
+    }
+
     /// Whether the text can be an id's tag.
     package static func isTag(_ text: String) -> Bool {
         let bytes = Array(text.utf8)

@@ -233,6 +233,12 @@ extension KindQuestions {
         guard query.values.contains(where: { !$0.isEmpty }) else {
             throw Failure(.malformed, "erasing many entities needs a tag, a prefix or a condition; nothing was erased")
         }
+        if query[.tag] == nil, let prefix = query[.prefix], let tag = Sharding.lastTag(ofPrefix: prefix) {
+            throw Failure(
+                .malformed,
+                "the prefix “\(prefix)” ends inside a tag, so it also matches “\(prefix)2”; nothing was erased. Select "
+                    + "the tag too: --tag \(tag) on the command line, and the parameter `tag` elsewhere")
+        }
         let text = CheckedExpression(query[.condition] ?? "").text
         guard !text.mayMeanList else {
             throw Failure(.badExpression, "\(ExpressionText.listAdvice); nothing was erased")

@@ -95,8 +95,9 @@ extension APIRequest {
     fileprivate func listQuery(_ parameters: [ListParameter]) throws(GatewayError) -> ListQuery {
         var query = ListQuery()
         for parameter in parameters { query[parameter] = text(Parameter(parameter)) }
-        query[.prefix] = try limits.prefix(within: query[.prefix] ?? "")
-        query[.tag] = try limits.tag(within: query[.tag])
+        let allowed = try limits.selection(prefix: query[.prefix] ?? "", tag: query[.tag])
+        query[.prefix] = allowed.prefix
+        query[.tag] = allowed.tag
         return query
     }
 }

@@ -67,18 +67,6 @@ extension OutputOptions {
             Printable.text("the command to “\(id)” took effect, but these fields were ignored: \(names)."), asJSON: json
         )
     }
-
-    /// Warns on standard error about a prefix that also selects customers with longer names.
-    func noteIfInsideTag(_ prefix: String) {
-        let bytes = Array(prefix.utf8)
-        guard let tag = Sharding.tag(of: bytes), tag.endIndex == bytes.count else { return }
-        StandardError.note(
-            Printable.text(
-                "the prefix “\(prefix)” ends inside a tag, so it also matches longer tags, as in “\(prefix)2”. To "
-                    + "select exactly one tag, use --tag \(tag.count > 1 ? String(decoding: tag, as: UTF8.self) : "@NAME")."
-            ),
-            asJSON: json)
-    }
 }
 
 struct EntityAsk: AsyncParsableCommand, ShowingCommand {

@@ -21,11 +21,11 @@ struct EntityErase: AsyncParsableCommand {
             no events, but its ID can still be in the log. Such IDs are erased too, unless the --where condition \
             uses anything other than `id`.
 
-            To erase a customer, pass --tag without a kind. That covers every kind that has tags. An erasure by tag \
-            also names the kinds that it did not cover, and that still have entities with the tag.
+            To erase a customer, pass --tag without a kind. That covers every kind. With a kind, the command \
+            names the other kinds that still have entities with the tag.
             """)
 
-    @Argument(help: "The entity's kind, such as `counter`. With --tag alone, the default is every kind that has tags.")
+    @Argument(help: "The entity's kind, such as `counter`. With --tag alone, the default is every kind.")
     var kind: String?
 
     @Argument(help: ArgumentHelp("The entity's ID, unless --tag, --prefix or --where is given.", valueName: "id"))
@@ -63,7 +63,7 @@ struct EntityErase: AsyncParsableCommand {
 
     func validate() throws {
         guard kind != nil || Array(filter.query.keys) == [.tag] else {
-            throw ValidationError("name a kind, or pass only --tag to erase that tag in every kind that has tags.")
+            throw ValidationError("name a kind, or pass only --tag to erase that tag in every kind.")
         }
         guard (id == nil) != filter.query.isEmpty else {
             throw ValidationError("name one entity by its id, or many with --tag, --prefix or --where.")
@@ -79,7 +79,6 @@ struct EntityErase: AsyncParsableCommand {
     func run() async throws {
         if let kind, let id { return try await erase(id, of: kind) }
         for (parameter, text) in filter.query { try parameter.require(text) }
-        if let prefix = filter.prefix, filter.tag == nil { output.noteIfInsideTag(prefix) }
         try await cluster.act { try await ErasureOfMany(command: self, acting: $0).run() }
     }
 

@@ -56,13 +56,8 @@ struct ErasureOfMany {
 
     private func kinds() async throws -> [String] {
         if let kind = command.kind { return [kind] }
-        let tagged = try await acting.cluster.clusterMap(timeout: acting.timeout).kinds.filter(\.isTagged)
-        guard !tagged.isEmpty else {
-            throw CommandFailure.usage(
-                "no kind of this cluster has tags, so name the kind whose entities you want to erase. Nothing was erased."
-            )
-        }
-        return tagged.map(\.name).sorted()
+        let all = try await acting.cluster.clusterMap(timeout: acting.timeout).kinds.map(\.name)
+        return all.filter { !StableName.isReserved($0) }.sorted()
     }
 
     private func count() async throws -> [Part] {

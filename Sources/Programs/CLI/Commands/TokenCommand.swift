@@ -34,7 +34,7 @@ struct TokenCreate: ParsableCommand {
 
             --kind, --command, --tag and --prefix restrict a token to certain entities or commands. Lists, feeds and \
             the outbox then omit all other entities. A restricted token cannot read the cluster's status or metrics, \
-            or change the cluster. For one customer, use --tag: the prefix credit:@12 also matches credit:@123.
+            or change the cluster. A prefix that ends inside a tag, as credit:@12 does, allows only that tag.
 
             With --subtract-from or --add-to, the built-in ledgers accept only the amounts that these options \
             allow, and the token cannot erase entities. For example, a token with `--subtract-from credit: \
@@ -127,7 +127,6 @@ struct TokenCreate: ParsableCommand {
         }
         options.output.show(
             Created(name: name, role: role, limits: limits.isEmpty ? nil : limits, token: token), text: token)
-        if tags.isEmpty { (prefixes + subtractFrom + addTo).forEach(options.output.noteIfInsideTag) }
     }
 
     static func parseRole(_ text: String) throws -> AccessRole {
