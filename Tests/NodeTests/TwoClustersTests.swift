@@ -111,12 +111,45 @@ final class TwoClustersTests: Sendable {
         await original.stop()
     }
 
-    @Test func `a cluster at a member's address is reported by both, and stops neither`() async throws {
+    @Test func `a first node that has lost its disk stops, also after a restart`() async throws {
         let first = try await start(configuration("first", at: 0))
         let second = try await start(configuration("second", at: 1, seeds: [0]))
         try await second.waitFor(members: 2)
         await first.stop()
-        let stranger = try await start(configuration("empty", at: 0))
+        let emptied = try await Node.start(configuration("empty", at: 0))
+        try await wait("the node's end") { emptied.failure != nil }
+        let failure = try #require(emptied.failure as? NodeError)
+        #expect(failure.code == .refused && failure.message.contains("--seed \(address(1))"))
+        await emptied.stop()
+        let again = await #expect(throws: NodeError.self) { try await Node.start(configuration("empty", at: 0)).stop() }
+        #expect(again?.message == failure.message)
+        #expect(second.failure == nil)
+        await second.stop()
+    }
+
+    @Test func `only a peer's call in the first minute of an empty cluster reveals a lost disk`() {
+        let founded = WallTime(milliseconds: 1_000_000)
+        func isRevealed(
+            by role: Hello.Role = .peerMain, after seconds: Int64 = 59, acts: [OperatorAct] = [], hasSeeds: Bool = false
+        ) -> Bool {
+            SecondCluster(directory: DataDirectory(path: folder), cluster: .zero, foundedAt: hasSeeds ? nil : founded)
+                .isRevealed(
+                    by: Hello(role: role, identity: .client()), acts: acts,
+                    now: WallTime(milliseconds: founded.milliseconds + seconds * 1_000))
+        }
+        #expect(isRevealed())
+        #expect(!isRevealed(by: .client) && !isRevealed(by: .joiner) && !isRevealed(hasSeeds: true))
+        #expect(!isRevealed(after: 60) && !isRevealed(after: -1))
+        #expect(!isRevealed(acts: [.restore(of: .random())]))
+    }
+
+    @Test func `a cluster with seeds at a member's address is reported by both, and stops neither`() async throws {
+        try await start(configuration("stranger", at: 2)).stop()
+        let first = try await start(configuration("first", at: 0))
+        let second = try await start(configuration("second", at: 1, seeds: [0]))
+        try await second.waitFor(members: 2)
+        await first.stop()
+        let stranger = try await start(configuration("stranger", at: 0, seeds: [0]))
         try await waitForReport(on: stranger, of: second)
         try await waitForReport(on: second, of: stranger)
         #expect(stranger.failure == nil && second.failure == nil)

@@ -182,11 +182,14 @@ public struct Recovery: Sendable {
     public var groups: [RecoveredGroup]
     /// Groups that were retired here, sorted; only their terms and votes are left.
     public var tombstones: [Tombstone]
+    /// When the file was created.
+    package var createdAt: WallTime
 
-    public init(
+    package init(
         identity: FileIdentity, peers: [PeerIncarnation] = [], groups: [RecoveredGroup] = [],
-        tombstones: [Tombstone] = []
+        tombstones: [Tombstone] = [], createdAt: WallTime = .zero
     ) {
+        self.createdAt = createdAt
         self.identity = identity
         self.peers = peers
         self.groups = groups

@@ -39,6 +39,7 @@ final class NodeLoop {
     /// asked only to find other clusters.
     var seeds: [NetworkAddress] = []
     var otherClusters: OtherClusters
+    var secondCluster: SecondCluster?
     private var seedsAsked: Instant?
     /// The addresses for which `identify` has not finished.
     private var identifying: Set<NetworkAddress> = []
@@ -184,7 +185,12 @@ final class NodeLoop {
     }
 
     func dialedFromOtherCluster(with hello: Hello) {
-        if hello.role == .joiner {
+        // Until it is ready, the node may not have read its audit records. Peers dial again and again.
+        if isReady, !hasStopped, let secondCluster, let acts = engine.directory?.acts,
+            secondCluster.isRevealed(by: hello, acts: acts, now: clock.wall)
+        {
+            fail(secondCluster.record(hello))
+        } else if hello.role == .joiner {
             otherClusters.yielded(hello.identity)
         } else {
             otherClusters.met(hello.identity, now: clock.now)

@@ -4,7 +4,8 @@ internal import HoldfastTransport
 
 /// The nodes of other clusters that this node has met at a seed or a member's address, or that have dialed it.
 ///
-/// They are only reported, because a node with outdated data must not be able to stop a cluster.
+/// They are only reported, because a node with outdated data must not be able to stop a cluster. The one exception
+/// is `SecondCluster`.
 struct OtherClusters {
     private let cluster: UniqueID
     private let node: NodeID

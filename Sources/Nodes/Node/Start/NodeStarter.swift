@@ -127,6 +127,9 @@ struct NodeStarter: Sendable {
             configuration: configuration, seeds: seeds, network: network, loop: loop, identity: recovery.identity,
             advertised: advertised)
         let membership = try await joiner.findCluster(listeningOn: reserved)
+        let secondCluster = SecondCluster(
+            directory: directory, cluster: membership.ids.cluster, foundedAt: foundingTime(membership, recovery))
+        try secondCluster.checkNotRecorded()
         let runtimes = KindRuntime.withForms(kinds + SystemKinds.all, logger: configuration.logger)
         let ready = Latch()
         let ended = Latch()
@@ -145,6 +148,7 @@ struct NodeStarter: Sendable {
             core.effects = configuration.effects
             core.executionFile = recorder
             core.seeds = joiner.otherSeeds
+            core.secondCluster = secondCluster
             return NIOLoopBound(core, eventLoop: loop)
         }.get()
         do {
@@ -165,6 +169,13 @@ struct NodeStarter: Sendable {
     }
 
     // MARK: Steps
+
+    /// When this node has founded its cluster for lack of seeds; nil if it has not.
+    private func foundingTime(_ membership: Membership, _ recovery: Recovery) -> WallTime? {
+        guard seeds.isEmpty, membership.ids.node == NodeID(1) else { return nil }
+        if case .founder = membership { return MonotonicClock().wall }
+        return recovery.createdAt
+    }
 
     private func loadSecurity() async throws(NodeError) -> TransportSecurity? {
         guard let files = configuration.tls else {

@@ -35,7 +35,8 @@ extension JournalFile {
             identity: identity, peers: peers, groups: recovering.active.map { recovering.groups[$0]!.recovered },
             tombstones: replicas.values.filter { $0.replica == nil }
                 .map { Tombstone(group: $0.group, term: $0.term, vote: $0.vote, promised: $0.promised) }
-                .sorted { $0.group < $1.group })
+                .sorted { $0.group < $1.group },
+            createdAt: WallTime(milliseconds: createdAt))
     }
 
     private func scheduleChecks(_ recovering: Recovering) throws(JournalError) {

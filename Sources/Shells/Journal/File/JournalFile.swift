@@ -21,7 +21,7 @@ public final class JournalFile {
     let lock: FolderLock
 
     public internal(set) var identity: FileIdentity
-    private let createdAt: Int64
+    let createdAt: Int64
 
     /// Every group that has a row, retired ones included. Filled by `recover`.
     var replicas: [GroupID: StoredGroup] = [:]
