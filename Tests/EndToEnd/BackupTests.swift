@@ -37,7 +37,7 @@ extension EndToEnd {
                     ChildProcess.Launch(
                         executable: Stage.executable,
                         arguments: [
-                            "bench", "--seconds", "3", "--callers", "8", "--entities", "50", "--connect",
+                            "bench", "--keep", "--seconds", "3", "--callers", "8", "--entities", "50", "--connect",
                             nodes[0].address,
                         ],
                         errorFile: stage.folder + "/load.err"))

@@ -77,7 +77,7 @@ extension EndToEnd {
                     ChildProcess.Launch(
                         executable: Stage.executable,
                         arguments: [
-                            "bench", "--callers", "16", "--entities", "100", "--seconds", hangLimit.argument,
+                            "bench", "--keep", "--callers", "16", "--entities", "100", "--seconds", hangLimit.argument,
                             "--connect",
                             dying.address,
                         ],

@@ -263,8 +263,8 @@ class Holdfast(System):
     ) -> Sample:
         """`reads`: their percentage. `send`: kind, command and payload. `once`: ends after one for each key."""
         sample = Sample.of(json.loads(self.command(
-            "bench", "--json", "--callers", callers, "--entities", keys, "--seconds", 3600 if once else seconds,
-            "--reads", reads,
+            "bench", "--keep", "--json", "--callers", callers, "--entities", keys,
+            "--seconds", 3600 if once else seconds, "--reads", reads,
             *[word for pair in zip(["--kind", "--command", "--payload"], send, strict=False) for word in pair],
             *(["--once"] if once else []))))
         if once and sample.errors:

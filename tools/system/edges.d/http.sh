@@ -33,7 +33,7 @@ case_probes_are_answered_without_descriptors() {
 case_sigterm_ends_a_node_whatever_its_clients_do() {
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
     # More events than sockets take on their own.
-    holdfast bench --entities 1 --callers 64 --seconds 4 >/dev/null 2>&1
+    holdfast bench --keep --entities 1 --callers 64 --seconds 4 >/dev/null 2>&1
     mkfifo held
     clients hold "$http" /v1/entities/counter/bench-0/events >held &
     local holder=$! begun=0

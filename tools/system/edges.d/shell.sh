@@ -50,7 +50,7 @@ case_restores_where_folders_are_mounted() {
 
 case_a_killed_restore_is_done_again() {
     start_node data
-    holdfast bench --seconds 1 --callers 8 >/dev/null 2>&1
+    holdfast bench --keep --seconds 1 --callers 8 >/dev/null 2>&1
     holdfast cluster backup --to backup >/dev/null
     stop_node
     mkdir volume

@@ -32,7 +32,7 @@ case_a_done_command_is_done_whoever_reads() {
     code=0
     holdfast entity get nothing x >/dev/full 2>errors || code=$?
     [ "$code" -eq 66 ]
-    holdfast bench --entities 1 --seconds 1 --callers 64 >/dev/null 2>&1
+    holdfast bench --keep --entities 1 --seconds 1 --callers 64 >/dev/null 2>&1
     set +o pipefail
     [ "$(holdfast events list counter bench-0 --limit 1000 | head -n 1 | wc -l)" -eq 1 ]
     stop_node
@@ -54,7 +54,7 @@ case_interrupted_commands_leave_nothing() {
     export TMPDIR=$PWD/temporary
     mkdir "$TMPDIR"
     start_node data
-    holdfast bench --seconds 3 --callers 128 >/dev/null 2>&1
+    holdfast bench --keep --seconds 3 --callers 128 >/dev/null 2>&1
     holdfast cluster backup --to whole >/dev/null
     local signal delay process
     for signal in TERM INT; do

@@ -12,7 +12,8 @@ struct BenchCommand: AsyncParsableCommand {
         abstract: "Measure a cluster's throughput and latency.",
         discussion: """
             Each caller sends its next request when the last one has completed. By default, random counters are \
-            incremented by 1; the increments stay in the cluster.
+            incremented by 1. So that your totals, lists and feeds stay as they are, the kind must have neither entities \
+            nor consumers, and the new entities are erased at the end.
 
             For other entities, give --kind, --command and --payload. In the payload, \(BenchWork.other) stands \
             for another entity's ID and \(BenchWork.number) for a number unique to the request:
@@ -37,6 +38,9 @@ struct BenchCommand: AsyncParsableCommand {
 
     @Flag(help: "Send one request to each entity, in order, and then stop.")
     var once = false
+
+    @Flag(help: "For a test cluster: run although the kind is in use, and keep the entities.")
+    var keep = false
 
     @Option(help: ArgumentHelp("The entities' kind.", valueName: "name"))
     var kind = Counter.kind
@@ -65,15 +69,22 @@ struct BenchCommand: AsyncParsableCommand {
     var duration: Duration { seconds?.duration ?? .seconds(once ? 365 * 86_400 : 10) }
 
     func run() async throws {
-        let targets = BenchEntities(count: entities, usesEachOnce: once)
-        let result = try await cluster.withCluster { cluster in
+        try await cluster.withCluster { cluster in
             try await cluster.waitForKind(kind, timeout: self.cluster.limit)
+            let traces = BenchTraces(kind: kind, acting: LocalOperator(cluster: cluster, timeout: self.cluster.limit))
+            if !keep { try await traces.requireUnusedKind() }
+            let targets = BenchEntities(count: entities, usesEachOnce: once)
             let load = BenchLoad(
                 cluster: cluster, work: BenchWork(kind: kind, name: command, payload: payload), callers: callers,
                 entities: targets, duration: duration, reads: reads, requestTimeout: self.cluster.limit)
-            return await load.run(progress: StandardError.isTerminal || !output.json)
+            let result = await load.run(progress: StandardError.isTerminal || !output.json)
+            output.show([result], table: result.table)
+            if !keep { try await output.whileWaiting("erasing") { try await traces.erase() } }
+            try check(result, targets)
         }
-        output.show([result], table: result.table)
+    }
+
+    private func check(_ result: BenchResult, _ targets: BenchEntities) throws {
         if once, targets.unused > 0 {
             StandardError.line("The time limit ended the run before \(targets.unused) of the entities got a request.")
         }
@@ -274,7 +285,7 @@ private final class BenchEntities: Sendable {
 
     func name(_ number: Int) -> [UInt8] { number < names.count ? names[number] : Self.name(number) }
 
-    private static func name(_ number: Int) -> [UInt8] { Array("bench-\(number)".utf8) }
+    private static func name(_ number: Int) -> [UInt8] { Array("\(BenchTraces.prefix)\(number)".utf8) }
 }
 
 /// The results of all callers so far.
