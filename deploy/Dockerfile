@@ -20,5 +20,5 @@ USER 7400:7400
 VOLUME /data /tmp
 EXPOSE 7400 7480
 ENTRYPOINT ["/usr/local/bin/holdfast"]
-# Without certificates, the port has neither encryption nor authentication. Publish it only on networks that you trust completely.
-CMD ["node", "--data", "/data", "--listen", "0.0.0.0:7400", "--http", "127.0.0.1:7480", "--insecure"]
+# Only `docker exec` reaches this node. To listen on 0.0.0.0, pass a command with certificates and tokens.
+CMD ["node", "--data", "/data", "--listen", "127.0.0.1:7400", "--http", "127.0.0.1:7480"]
