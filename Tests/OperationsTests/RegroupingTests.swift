@@ -2,7 +2,6 @@ import Foundation
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
-import HoldfastJournal
 import HoldfastLedger
 import HoldfastNode
 import HoldfastPrimitives
@@ -12,6 +11,7 @@ import Logging
 import TestSupport
 import Testing
 
+@testable import HoldfastJournal
 @testable import HoldfastOperations
 
 /// Restores that give tags to a kind whose IDs already have them.
@@ -101,6 +101,22 @@ import Testing
             items += work.pending.map { "\($0.entity) \($0.due ?? 0)" }
         }
         return items.sorted()
+    }
+
+    @Test func `a shard that gets the keys of others remembers the chosen ones for 35 days`() async throws {
+        let id = try movingID()
+        try await withLedgers(in: "old") { ledgers, _ in
+            _ = try await ledgers[id].send(Ledger.Add(by: 1), requestID: "payment")
+        }
+        try restore(to: "new")
+        let reader = try JournalReader(file: "\(folder)/new/journal.db")
+        defer { reader.close() }
+        let home = Sharding(shards: Self.shards, isTagged: true).shard(of: Array(id.utf8))
+        let query = """
+            SELECT max(log_index) FILTER (WHERE instr(actions, 'separateKeys')) < max(log_index) FILTER (WHERE entity = '\(id)')
+            FROM journal JOIN groups USING (replica) WHERE groups.kind = 'ledger' AND number = \(home)
+            """
+        #expect(try reader.connection.integer(query) == 1)
     }
 
     @Test func `states, events, timers and stored results move to the shards of their tags`() async throws {

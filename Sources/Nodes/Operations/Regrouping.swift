@@ -133,9 +133,25 @@ struct Regrouping {
         // The request ID moves too, so that a key or a repeated message finds its stored result.
         record.details?.actions = []
         record.details?.age = shards[home].age
-        shards[home].arrivals.append(shards[home].copied)
         shards[home].newTime = max(shards[home].newTime, record.recordedAt)
-        append(.record, record.encoded(), to: home)
+        if shards[home].arrivals.isEmpty { arrive(try separatingKeys(before: record, in: home), in: home) }
+        arrive(record, in: home)
+    }
+
+    private mutating func arrive(_ record: EntryRecord, in number: Int) {
+        shards[number].arrivals.append(shards[number].copied)
+        append(.record, record.encoded(), to: number)
+    }
+
+    /// A leader logs `Action.separateKeys` only once its own shard has many keys. A shard that gets the keys of others
+    /// needs it first, or it would forget the chosen ones among them after ten minutes.
+    private func separatingKeys(before arrival: EntryRecord, in number: Int) throws -> EntryRecord {
+        var record = EntryRecord(
+            at: shards[number].newTime,
+            details: EntryRecord.Details(
+                age: shards[number].age, version: arrival.details?.version ?? 1, salt: .random()))
+        try record.setActions([.separateKeys])
+        return record
     }
 
     /// A record that only uses up the work numbers of these actions; nil if they have none.

@@ -231,7 +231,7 @@ extension RecordMetadata: DirectJSON {
 
 extension EntryRecord {
     /// A record that concerns the shard and no entity.
-    init(at time: WallTime, details: Details) {
+    package init(at time: WallTime, details: Details) {
         self.init(
             entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: nil, fingerprint: 0, reply: [],
             recordedAt: time, details: details)
