@@ -57,12 +57,12 @@ import Testing
             }
             #expect(await isRefusedForKeys(Ledger.Add(by: 1), key: "new"))
             #expect(await isRefusedForKeys(Ledger.Reserve(hold: "attempt~two~1", by: -10)))
-            #expect(await isRefusedForKeys(Ledger.Settle(hold: "unknown", by: -1), key: "refused"))
+            #expect(await !isRefusedForKeys(Ledger.Release(hold: "attempt~fence"), key: "one"))
 
             #expect(try await ledger.send(Ledger.Add(by: 100), requestID: "top-up").isReplayed)
             try await ledger.send(Ledger.Add(by: 1), requestID: GeneratedKey.next())
             try await ledger.send(Ledger.Reserve(hold: "without-a-key", by: -10))
-            let settled = try await ledger.send(Ledger.Settle(hold: "attempt~one~1", by: -7), requestID: "one")
+            let settled = try await ledger.send(Ledger.Settle(hold: "attempt~one~1", by: -7), requestID: "paid")
             #expect(settled.reply.balance == 95)
         }
     }
