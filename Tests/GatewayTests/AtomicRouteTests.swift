@@ -117,8 +117,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [true, false])
-    func `the settlement of an ordinary hold keeps its own key, if it has one`(isAtomic: Bool) async throws {
+    @Test(arguments: [true, false], [[], ["Idempotency-Key: auto~1-proxy"]])
+    func `the settlement of an ordinary hold keeps its own key, if it has one`(isAtomic: Bool, proxyFields: [String])
+        async throws
+    {
         try await run { (address) async throws in
             for hold in ["input", "output", "call"] {
                 let (path, payload) = ("/v1/entities/ledger/a:@t/", #"{"hold":"\#(hold)","by":-3}"#)
@@ -130,7 +132,7 @@ import Testing
                     return try await post([part], kind: "ledger", fields, at: address)
                 }
                 _ = try await HTTPAnswer.to("POST", path + "reserve", [], body: payload, at: address)
-                let own = hold == "call" ? [] : ["Idempotency-Key: \(hold)"]
+                let own = hold == "call" ? proxyFields : ["Idempotency-Key: \(hold)"]
                 #expect(try await settle(own + ["Settlement-Key: call"]).status == 200)
                 #expect(try await settle(["Idempotency-Key: \(hold)"]).fields["idempotent-replayed"] == "true")
             }

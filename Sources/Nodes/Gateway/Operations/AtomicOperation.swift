@@ -135,7 +135,8 @@ private struct AtomicOperation: Sendable {
 
     private func callUnderFinalKey(waiting seconds: UInt64?) -> AnswerStep {
         guard let paymentCheck, !paymentCheck.isReservation, paymentCheck.key.id != key,
-            key == nil || request.parts.contains(where: { SettlementKey.applies(toSettlement: $0.message.payload) })
+            SettlementKey.replaces(key)
+                || request.parts.contains(where: { SettlementKey.applies(toSettlement: $0.message.payload) })
         else { return call(waiting: seconds) }
         return .task {
             try await paymentCheck.key.settle(beside: key, on: request.parts.map(\.entity), for: http) { finalKey in

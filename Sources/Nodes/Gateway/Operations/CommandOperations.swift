@@ -105,7 +105,7 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
             command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
         }
         if target.name == "settle", let text = request.fields[.settlementKey], request.kind.code == Ledger.self,
-            key == nil || SettlementKey.applies(toSettlement: payload)
+            SettlementKey.replaces(key) || SettlementKey.applies(toSettlement: payload)
         {
             let settlementKey = try SettlementKey(text)
             return .task { [command] in

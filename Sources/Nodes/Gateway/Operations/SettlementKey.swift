@@ -12,7 +12,7 @@ extension Parameter {
         """
         For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. The \
         settlement of a hold named `attempt~CALL~…`, also by a single `settle` command, is stored under this key \
-        instead of its `Idempotency-Key`, and so is any settlement without one. The field `payment` of a reservation's \
+        instead of its `Idempotency-Key`, and so is any settlement without a key of your choice. The field `payment` of a reservation's \
         response, or of an error, then says whether another attempt has paid for the call.
         """,
         Parameter.idempotencyKey.schema, isDeclared: false)
@@ -29,6 +29,12 @@ struct SettlementKey: Sendable {
                     + "nothing happened")
         }
         id = try RequestID(key: text)
+    }
+
+    /// Whether the caller has given the request no key of its own. A proxy may have generated one.
+    static func replaces(_ key: RequestID?) -> Bool {
+        guard case .key(let bytes)? = key else { return key == nil }
+        return KeySort(of: bytes) == .generated
     }
 
     /// Whether a `settle` command with this payload ends an attempt of a call. Any other keeps its own key if it has
