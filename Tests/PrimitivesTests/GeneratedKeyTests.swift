@@ -12,11 +12,11 @@ import Testing
     }
 
     @Test(arguments: [
-        ("auto~1799999400-a", false), ("auto~1799999399-a", true), ("auto~1799999400.123-a", false),
+        ("auto~1799999401-a", false), ("auto~1799999400-a", true), ("auto~1799999401.123-a", false),
         ("auto~1800009999-a", false), ("auto~0-a", true), ("auto~a", true), ("auto~99999999999999999999-a", true),
         ("payment-1", false), ("auto", false),
     ])
     func `only a generated key without a recent time may be forgotten`(key: String, mayBeForgotten: Bool) {
-        #expect(GeneratedKey.mayBeForgotten(Array(key.utf8), at: Self.now) == mayBeForgotten)
+        #expect((GeneratedKey.timeLeft(of: Array(key.utf8), at: Self.now) == .zero) == mayBeForgotten)
     }
 }

@@ -1,8 +1,10 @@
 """A generated key carries a mark, and an old one is only looked up, for all clients alike, against a node."""
 
+import http.server
 import json
 import pickle
 import re
+import threading
 import time
 import urllib.request
 
@@ -13,6 +15,8 @@ from holdfast import Client, OutcomeUnknown, Receipt
 from holdfast.testing import LocalCluster
 
 EXPIRED = "OutcomeUnknown 504 key-expired"
+# The lowest limit that a node accepts.
+KEYS_MAX = 262_144
 
 
 def send_as_proxy(url: str, path: str, body: object, key: str) -> None:
@@ -55,13 +59,14 @@ def test_an_old_key_is_replayed_or_fails_and_never_counts_twice(clients: Clients
         send_as_proxy(url, "/v1/atomic", {"kind": "counter", "commands": commands}, together)
         driver.call(client(url))
 
-        assert driver.call(add(id=id, key=used)) == 1
-        assert driver.call(atomic(add(id=id), key=together)) == [2]
+        assert driver.call(add(id=id, key=used)) == "replayed 1"
+        assert driver.call(atomic(add(id=id), key=together)) == ["replayed 2"]
         assert driver.call(add(id=id, key=unused)) == EXPIRED
         assert driver.call(atomic(add(id=id), key=unused)) == EXPIRED
         assert driver.call(entity("erase", id, key=unused)) == EXPIRED
         assert driver.call(batch(add(id=id, key=unused))) == [EXPIRED]
-        assert driver.call(batch(add(id=id, key=unused), add(id=id, key=used), add(id=id))) == [EXPIRED, 1, 3]
+        mixed = batch(add(id=id, key=unused), add(id=id, key=used), add(id=id))
+        assert driver.call(mixed) == [EXPIRED, "replayed 1", 3]
         assert driver.call(add(id=id, key=f"auto~{int(time.time()) - 300}-recent-{driver.name}")) == 4
 
     clients.each(test)
@@ -94,14 +99,49 @@ def test_an_old_prepared_command_is_sent_once_in_javascript(url: str) -> None:
     assert javascript(program, url) == ""
 
 
+def test_a_call_stops_retrying_once_its_key_may_be_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = [time.time()]
+    attempts = []
+
+    class Unknown(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            attempts.append(self.rfile.read(int(self.headers["Content-Length"])))
+            now[0] += 250
+            self.send_error(504)
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Unknown) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        with Client(url, timeout=3_600) as own, monkeypatch.context() as clock, pytest.raises(OutcomeUnknown):
+            clock.setattr(time, "time", lambda: now[0])
+            own.counter("a").add(1)
+        assert len(attempts) == 3
+        program = """
+            let now = Date.now(), attempts = 0;
+            Date.now = () => now;
+            const { fetch } = globalThis;
+            globalThis.fetch = (...request) => fetch(...request).finally(() => (now += 250_000, attempts++));
+            const patient = new Client(url, { timeoutMilliseconds: 3_600_000 });
+            await assert.rejects(patient.counter("a").add({ by: 1 }), { name: "OutcomeUnknown" });
+            assert.equal(attempts, 3);"""
+        assert javascript(program, url) == ""
+        server.shutdown()
+
+
 def test_without_room_for_keys_a_paid_call_is_still_known(clients: Clients, tmp_path, pytestconfig) -> None:
-    arguments = ["--shards", "1", "--keys-max", "2"]
+    arguments = ["--shards", "1", "--keys-max", str(KEYS_MAX)]
     program = pytestconfig.getoption("--holdfast-program")
     with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster, Client(cluster.urls) as own:
         own.ledger("a:@t").add({"by": 1_000})
         for is_atomic in (False, True):
             with own.reserve({"a:@t": {"by": -100, "min": 0}}, key=f"paid-{is_atomic}", atomic=is_atomic):
                 pass
+        both = own.open_reservation({id: {"by": -100} for id in ("b:@t", "c:@t")}, key="open")
+        filler = own.ledger("filler").prepare
+        for start in range(0, KEYS_MAX, 1_000):
+            own.batch(filler.add({"by": 1}, key=f"k{start + number}") for number in range(1_000))
+        both.settle()
+        assert both.state == "settled"
 
         def test(driver: Driver) -> None:
             driver.call(client(cluster.urls))

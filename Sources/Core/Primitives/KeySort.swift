@@ -41,11 +41,12 @@ package enum GeneratedKey {
         return "\(mark)\(time.milliseconds / 1_000)-\(random.prefix(20))"
     }
 
-    /// Whether it is a generated key that a shard may have forgotten. That includes one without a time.
-    package static func mayBeForgotten(_ key: [UInt8], at now: WallTime) -> Bool {
-        guard KeySort(of: key) == .generated else { return false }
+    /// How long a shard is sure to remember a generated key; nil for any other. Zero for one without a time.
+    package static func timeLeft(of key: [UInt8], at now: WallTime) -> Span? {
+        guard KeySort(of: key) == .generated else { return nil }
         let digits = key.dropFirst(mark.utf8.count).prefix { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
-        guard let seconds = UInt32(String(decoding: digits, as: UTF8.self)) else { return true }
-        return now.milliseconds - Int64(seconds) * 1_000 > lifetime.milliseconds
+        guard let seconds = UInt32(String(decoding: digits, as: UTF8.self)) else { return .zero }
+        let age = max(0, now.milliseconds - Int64(seconds) * 1_000)
+        return .milliseconds(max(0, lifetime.milliseconds - age))
     }
 }

@@ -14,7 +14,7 @@ extension GeneratedKey {
 extension ClusterAccess {
     /// - Parameter matchesKeyOnly: as `EntityReference.matchingKeyOnly()`.
     package func send(_ command: EntityCommand, matchesKeyOnly: Bool = false, timeout: Duration) async -> Response {
-        var response = command.hasExpiredKey ? .failed(.keyExpired) : await perform(.command(command), timeout: timeout)
+        var response = await performWhileRemembered(command, timeout: timeout)
         if response.needsLookup(matchingKeyOnly: matchesKeyOnly) {
             response = await storedResponse(of: command.entity, underKeyOf: command, timeout: timeout) ?? response
         }
@@ -26,17 +26,18 @@ extension ClusterAccess {
     package func send(
         _ request: AtomicRequest, as command: EntityCommand, matchesKeyOnly: Bool = false, timeout: Duration
     ) async -> AtomicResponse {
-        let response = command.hasExpiredKey ? .failed(.keyExpired) : await perform(.command(command), timeout: timeout)
+        let response = await performWhileRemembered(command, timeout: timeout)
         let outcome = AtomicResponse(response, to: request)
         guard response.needsLookup(matchingKeyOnly: matchesKeyOnly) else { return outcome }
         return await storedResponse(to: request, underKeyOf: command, timeout: timeout) ?? outcome
     }
-}
 
-extension EntityCommand {
-    fileprivate var hasExpiredKey: Bool {
-        guard case .key(let key)? = request else { return false }
-        return GeneratedKey.mayBeForgotten(key, at: GeneratedKey.now)
+    /// The retries of one call must not outlast its generated key either.
+    private func performWhileRemembered(_ command: EntityCommand, timeout: Duration) async -> Response {
+        guard case .key(let key)? = command.request, let left = GeneratedKey.timeLeft(of: key, at: GeneratedKey.now)
+        else { return await perform(.command(command), timeout: timeout) }
+        guard left > .zero else { return .failed(.keyExpired) }
+        return await perform(.command(command), timeout: min(timeout, .milliseconds(left.milliseconds)))
     }
 }
 

@@ -5,7 +5,7 @@ import { requireRemembered } from "./batches.js";
 import { newCommand } from "./commands.js";
 import { type _PaymentOutcome, Refused } from "./errors.js";
 import { decoded, encoded } from "./json.js";
-import { combinedKey } from "./keys.js";
+import { combinedKey, mayBeForgotten } from "./keys.js";
 import type { SendOptions } from "./options.js";
 import type { _Replied, Prepared } from "./results.js";
 import type { _Caller } from "./retries.js";
@@ -68,7 +68,7 @@ export async function performAtomic<Result>(
     isUrgent,
     signal: options.signal,
   };
-  if (command) await requireRemembered(caller, command, changed, options.signal);
+  if (command && mayBeForgotten(command)) await requireRemembered(caller, command, changed, options.signal);
   try {
     type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
     const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);

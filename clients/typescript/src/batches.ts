@@ -54,7 +54,10 @@ export async function performBatch<Result>(
   const waiting = [...items].reverse();
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
-    const part = await withoutForgotten(caller, takePart(waiting, caller.countMax, bytesMax), signal);
+    let part = takePart(waiting, caller.countMax, bytesMax);
+    if (part.some(({ command }) => command && mayBeForgotten(command))) {
+      part = await withoutForgotten(caller, part, signal);
+    }
     if (part.length === 0) continue;
     const attempts = new _Attempts(caller, signal, waitMilliseconds);
     const tooLarge = await performPart(caller, attempts, part, head);
@@ -95,14 +98,16 @@ function forgotten(command: _Command, outcomes: Array<string | HoldfastError>): 
   return new OutcomeUnknown(failure?.status ?? 504, details, command.key ?? "");
 }
 
-/** Throws if sending the command to these entities could apply it a second time. */
+/**
+ * For a command that `mayBeForgotten`: throws if sending it to these entities could apply it a second time.
+ * Other commands must not await it, or later calls would overtake them.
+ */
 export async function requireRemembered(
   caller: _Caller,
   command: _Command,
   ids: string[],
   signal?: _CallOptions["signal"],
 ): Promise<void> {
-  if (!mayBeForgotten(command)) return;
   const keys = ids.map((id) => ({ ...command, id }));
   const error = forgotten(command, await lookUp(caller, keys, signal));
   if (error) throw error;
@@ -111,7 +116,6 @@ export async function requireRemembered(
 /** Does the same for a part of a batch, and returns the requests that can be sent. */
 async function withoutForgotten(caller: _Caller, items: _Item[], signal?: _CallOptions["signal"]): Promise<_Item[]> {
   const old = items.flatMap((item) => (item.command && mayBeForgotten(item.command) ? { ...item.command, item } : []));
-  if (old.length === 0) return items;
   const outcomes = await lookUp(caller, old, signal);
   for (const [place, each] of old.entries()) each.item.result = forgotten(each, outcomes.slice(place, place + 1));
   const failed = new globalThis.Set(old.map(({ item }) => item).filter((item) => item.result));

@@ -16,6 +16,7 @@ import { performBatch, requireRemembered } from "./batches.js";
 import { newCommand } from "./commands.js";
 import type { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
+import { mayBeForgotten } from "./keys.js";
 import type {
   _BatchOptions,
   _CallOptions,
@@ -167,7 +168,7 @@ export class Entity<State> {
       isUrgent,
       signal: options.signal,
     };
-    await requireRemembered(this._caller, command, [this._id], options.signal);
+    if (mayBeForgotten(command)) await requireRemembered(this._caller, command, [this._id], options.signal);
     return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
@@ -244,7 +245,7 @@ export class Entity<State> {
     checkSurplus(surplus);
     checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
-    await requireRemembered(this._caller, command, [this._id], options.signal);
+    if (mayBeForgotten(command)) await requireRemembered(this._caller, command, [this._id], options.signal);
     return this._caller.perform(
       { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command), signal: options.signal },
       command,

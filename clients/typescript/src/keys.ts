@@ -26,5 +26,6 @@ export function combinedKey(keys: string[]): string {
 export function mayBeForgotten(command: _Command): boolean {
   if (!(command.isHandedOver || command.mayHaveHappened)) return false;
   const seconds = generatedKey.exec(`${command.key}`)?.[1];
-  return seconds !== undefined && Date.now() / 1_000 - Number(seconds) > keySeconds;
+  const began = (command.isHandedOver ? undefined : command.sentAt) ?? Number(seconds);
+  return seconds !== undefined && Date.now() / 1_000 - began > keySeconds;
 }

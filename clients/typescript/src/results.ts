@@ -12,6 +12,8 @@ export interface _Command {
   readonly hasOwnKey?: boolean;
   /** Whether its key may have been sent without this object's knowledge. */
   isHandedOver?: boolean;
+  /** When this object was first sent, in seconds since 1970. */
+  sentAt?: number;
   mayHaveHappened: boolean;
 }
 

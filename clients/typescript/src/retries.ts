@@ -3,6 +3,7 @@
 import { tokenField, warnOnce, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { _Connections } from "./exchanges.js";
+import { mayBeForgotten } from "./keys.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
 import { _Place, _Progress, _Queue } from "./queue.js";
 import type { _Command } from "./results.js";
@@ -63,6 +64,7 @@ export class _Attempts {
     const isRepeatable = commands.every((command) => !command || command.key !== undefined);
     // A command that may have happened may be a reservation.
     const isUrgent = request.isUrgent || commands.some((command) => command?.mayHaveHappened);
+    for (const command of commands) if (command) command.sentAt ??= Date.now() / 1_000;
     this.last = undefined;
     const millisecondsLeft = this.deadline - now();
     for (;;) {
@@ -303,7 +305,7 @@ export class _Caller {
       if (this.doubts.size > doubtsMax) forgetOldest(this.doubts);
       return {
         error: new OutcomeUnknown(status, details, command.key ?? ""),
-        mayRepeat: isTemporary && command.key !== undefined,
+        mayRepeat: isTemporary && command.key !== undefined && !mayBeForgotten(command),
       };
     }
     if (details.code === "refused") {

@@ -74,7 +74,9 @@ struct Invocation {
             StandardError.line(Self.json(failure))
         } else {
             StandardError.line("Error: \(failure.message)")
-            if let requestID = failure.requestID, failure.kind == .outcomeUnknown {
+            if let requestID = failure.requestID, failure.kind == .outcomeUnknown,
+                failure.code != Failure.Code.keyExpired.rawValue
+            {
                 StandardError.line("To retry without applying it twice, add: --request-id \(requestID)")
             }
         }

@@ -400,6 +400,8 @@ class _Command:
     has_own_key: bool = False
     # Whether its key may have been sent without this object's knowledge.
     is_handed_over: bool = False
+    # When this object was first sent, in seconds since 1970.
+    sent_at: float | None = None
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state, is_handed_over=True)
@@ -623,10 +625,12 @@ def _combined_key(keys: list[str]) -> str:
 
 def _may_be_forgotten(command: _Command) -> bool:
     """Whether the command may have been sent before, under a generated key that the shard no longer has to know."""
-    if not (command.is_handed_over or command.may_have_happened):
+    has_begun = command.is_handed_over or command.may_have_happened
+    generated = _GENERATED_KEY.match(command.identity[2] or "") if has_begun else None
+    if generated is None:
         return False
-    generated = _GENERATED_KEY.match(command.identity[2] or "")
-    return generated is not None and time.time() - int(generated[1]) > _KEY_SECONDS
+    began = int(generated[1]) if command.is_handed_over or command.sent_at is None else command.sent_at
+    return time.time() - began > _KEY_SECONDS
 
 
 # What calls return.
@@ -795,6 +799,8 @@ class _Attempts:
         # A command that may have happened may be a reservation.
         is_urgent = request.is_urgent or any(command.may_have_happened for command in commands)
         priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
+        for command in commands:
+            command.sent_at = command.sent_at or time.time()
         self._last = None
         seconds_left = self._deadline - time.monotonic()
         while True:
@@ -1066,7 +1072,7 @@ class _Caller:
             if command.may_have_happened or command.identity in self._doubts:
                 command.may_have_happened = True
                 unknown = OutcomeUnknown(failure.status, failure.details, command.key or "")
-                return unknown, failure.is_temporary and command.key is not None
+                return unknown, failure.is_temporary and command.key is not None and not _may_be_forgotten(command)
         if failure.details.get("code") == "refused":
             refused = Refused(failure.status, failure.details)
             refused.retry_after = failure.retry_after

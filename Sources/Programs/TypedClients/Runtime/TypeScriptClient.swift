@@ -126,6 +126,8 @@ interface _Command {
   readonly hasOwnKey?: boolean;
   /** Whether its key may have been sent without this object's knowledge. */
   isHandedOver?: boolean;
+  /** When this object was first sent, in seconds since 1970. */
+  sentAt?: number;
   mayHaveHappened: boolean;
 }
 
@@ -530,7 +532,8 @@ function combinedKey(keys: string[]): string {
 function mayBeForgotten(command: _Command): boolean {
   if (!(command.isHandedOver || command.mayHaveHappened)) return false;
   const seconds = generatedKey.exec(`${command.key}`)?.[1];
-  return seconds !== undefined && Date.now() / 1_000 - Number(seconds) > keySeconds;
+  const began = (command.isHandedOver ? undefined : command.sentAt) ?? Number(seconds);
+  return seconds !== undefined && Date.now() / 1_000 - began > keySeconds;
 }
 
 // The clock, pauses and abort signals.
@@ -1168,6 +1171,7 @@ class _Attempts {
     const isRepeatable = commands.every((command) => !command || command.key !== undefined);
     // A command that may have happened may be a reservation.
     const isUrgent = request.isUrgent || commands.some((command) => command?.mayHaveHappened);
+    for (const command of commands) if (command) command.sentAt ??= Date.now() / 1_000;
     this.last = undefined;
     const millisecondsLeft = this.deadline - now();
     for (;;) {
@@ -1408,7 +1412,7 @@ class _Caller {
       if (this.doubts.size > doubtsMax) forgetOldest(this.doubts);
       return {
         error: new OutcomeUnknown(status, details, command.key ?? ""),
-        mayRepeat: isTemporary && command.key !== undefined,
+        mayRepeat: isTemporary && command.key !== undefined && !mayBeForgotten(command),
       };
     }
     if (details.code === "refused") {
@@ -1499,7 +1503,10 @@ async function performBatch<Result>(
   const waiting = [...items].reverse();
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
-    const part = await withoutForgotten(caller, takePart(waiting, caller.countMax, bytesMax), signal);
+    let part = takePart(waiting, caller.countMax, bytesMax);
+    if (part.some(({ command }) => command && mayBeForgotten(command))) {
+      part = await withoutForgotten(caller, part, signal);
+    }
     if (part.length === 0) continue;
     const attempts = new _Attempts(caller, signal, waitMilliseconds);
     const tooLarge = await performPart(caller, attempts, part, head);
@@ -1540,14 +1547,16 @@ function forgotten(command: _Command, outcomes: Array<string | HoldfastError>): 
   return new OutcomeUnknown(failure?.status ?? 504, details, command.key ?? "");
 }
 
-/** Throws if sending the command to these entities could apply it a second time. */
+/**
+ * For a command that `mayBeForgotten`: throws if sending it to these entities could apply it a second time.
+ * Other commands must not await it, or later calls would overtake them.
+ */
 async function requireRemembered(
   caller: _Caller,
   command: _Command,
   ids: string[],
   signal?: _CallOptions["signal"],
 ): Promise<void> {
-  if (!mayBeForgotten(command)) return;
   const keys = ids.map((id) => ({ ...command, id }));
   const error = forgotten(command, await lookUp(caller, keys, signal));
   if (error) throw error;
@@ -1556,7 +1565,6 @@ async function requireRemembered(
 /** Does the same for a part of a batch, and returns the requests that can be sent. */
 async function withoutForgotten(caller: _Caller, items: _Item[], signal?: _CallOptions["signal"]): Promise<_Item[]> {
   const old = items.flatMap((item) => (item.command && mayBeForgotten(item.command) ? { ...item.command, item } : []));
-  if (old.length === 0) return items;
   const outcomes = await lookUp(caller, old, signal);
   for (const [place, each] of old.entries()) each.item.result = forgotten(each, outcomes.slice(place, place + 1));
   const failed = new globalThis.Set(old.map(({ item }) => item).filter((item) => item.result));
@@ -1692,7 +1700,7 @@ async function performAtomic<Result>(
     isUrgent,
     signal: options.signal,
   };
-  if (command) await requireRemembered(caller, command, changed, options.signal);
+  if (command && mayBeForgotten(command)) await requireRemembered(caller, command, changed, options.signal);
   try {
     type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
     const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);
@@ -1920,7 +1928,7 @@ export class Entity<State> {
       isUrgent,
       signal: options.signal,
     };
-    await requireRemembered(this._caller, command, [this._id], options.signal);
+    if (mayBeForgotten(command)) await requireRemembered(this._caller, command, [this._id], options.signal);
     return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
@@ -1997,7 +2005,7 @@ export class Entity<State> {
     checkSurplus(surplus);
     checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
-    await requireRemembered(this._caller, command, [this._id], options.signal);
+    if (mayBeForgotten(command)) await requireRemembered(this._caller, command, [this._id], options.signal);
     return this._caller.perform(
       { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command), signal: options.signal },
       command,

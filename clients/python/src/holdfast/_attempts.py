@@ -63,6 +63,8 @@ class _Command:
     has_own_key: bool = False
     # Whether its key may have been sent without this object's knowledge.
     is_handed_over: bool = False
+    # When this object was first sent, in seconds since 1970.
+    sent_at: float | None = None
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state, is_handed_over=True)

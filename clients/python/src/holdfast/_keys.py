@@ -32,7 +32,9 @@ def _combined_key(keys: list[str]) -> str:
 
 def _may_be_forgotten(command: _Command) -> bool:
     """Whether the command may have been sent before, under a generated key that the shard no longer has to know."""
-    if not (command.is_handed_over or command.may_have_happened):
+    has_begun = command.is_handed_over or command.may_have_happened
+    generated = _GENERATED_KEY.match(command.identity[2] or "") if has_begun else None
+    if generated is None:
         return False
-    generated = _GENERATED_KEY.match(command.identity[2] or "")
-    return generated is not None and time.time() - int(generated[1]) > _KEY_SECONDS
+    began = int(generated[1]) if command.is_handed_over or command.sent_at is None else command.sent_at
+    return time.time() - began > _KEY_SECONDS

@@ -27,6 +27,7 @@ from ._attempts import (
     _Request,
 )
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+from ._keys import _may_be_forgotten
 from ._queue import _Place, _Priority, _Progress, _Queue
 
 # When a check of readiness is given up, so that the next can begin.
@@ -72,6 +73,8 @@ class _Attempts:
         # A command that may have happened may be a reservation.
         is_urgent = request.is_urgent or any(command.may_have_happened for command in commands)
         priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
+        for command in commands:
+            command.sent_at = command.sent_at or time.time()
         self._last = None
         seconds_left = self._deadline - time.monotonic()
         while True:
@@ -343,7 +346,7 @@ class _Caller:
             if command.may_have_happened or command.identity in self._doubts:
                 command.may_have_happened = True
                 unknown = OutcomeUnknown(failure.status, failure.details, command.key or "")
-                return unknown, failure.is_temporary and command.key is not None
+                return unknown, failure.is_temporary and command.key is not None and not _may_be_forgotten(command)
         if failure.details.get("code") == "refused":
             refused = Refused(failure.status, failure.details)
             refused.retry_after = failure.retry_after
