@@ -119,7 +119,9 @@ public final class Cluster: ClusterAccess, RequestSender, Service {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
         let timeout = Duration.seconds(10)
         var change = DirectoryChange(.registerKind(name: E.kind, shards: shards, replication: nil), request: .random())
-        change.isTagged = true
+        // A cluster with an old format rejects tags, even for a kind that it has.
+        let existing = try await clusterMap(timeout: timeout).kinds.map(\.name)
+        change.isTagged = E.hasTags || !existing.contains(E.kind)
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout).decoded()
         if E.hasTags, map.kinds.contains(where: { $0.name == E.kind && !$0.isTagged }) { throw .notTagged(E.kind) }
         return EntityCollection(channel: self, timeout: timeout)

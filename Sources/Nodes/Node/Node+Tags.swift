@@ -1,4 +1,5 @@
 internal import HoldfastDirectory
+internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -10,7 +11,9 @@ extension Node {
         let kind = type.kind
         let needsTags = type.hasTags || configuration.taggedKinds.contains(kind)
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
-        change.isTagged = needsTags || !configuration.createsKindsWithoutTags
+        // A cluster that has yet to rise from an old format rejects tags, even for a kind that it has.
+        let isNew = (try? await onLoop { $0.engine.directory?.kind(kind) == nil }) ?? true
+        change.isTagged = needsTags || isNew && !configuration.createsKindsWithoutTags
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout)
             .decoded()
         guard let record = map.kinds.first(where: { $0.name == kind }) else { return }
