@@ -142,6 +142,12 @@ struct KeyTable: Sendable {
     /// The shard has reached `age`: forgets keys that are due.
     mutating func advance(to age: ShardAge) {
         follow { $0.advance(to: age) }
+        if growths.chosen.isDue(at: retention.newest) { noteGrowth() }
+    }
+
+    /// Apart from `advance`, which runs for every entry, because counting copies the table.
+    @inline(never)
+    private mutating func noteGrowth() {
         let counts = BySort(count(of:))
         growths.chosen.note(counts.chosen, at: retention.newest)
         growths.generated.note(counts.generated, at: retention.newest)

@@ -83,8 +83,12 @@ struct KeyGrowth: Sendable {
 
     /// - Parameter age: the shard's, in milliseconds.
     @inline(__always)
+    func isDue(at age: Int64) -> Bool {
+        guard let later else { return true }
+        return age - later.age >= GeneratedKey.lifetime.milliseconds
+    }
+
     mutating func note(_ count: Int, at age: Int64) {
-        if let later, age - later.age < GeneratedKey.lifetime.milliseconds { return }
         earlier = later
         later = (age, count)
     }
