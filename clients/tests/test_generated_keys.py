@@ -7,6 +7,7 @@ import re
 import threading
 import time
 import urllib.request
+from pathlib import Path
 
 import pytest
 from conftest import Clients
@@ -36,7 +37,8 @@ def test_every_key_that_a_client_makes_has_the_mark(clients: Clients, url: str) 
         began = int(time.time())
         for call in [client(url), add(id=id), batch(add(id=id)), atomic(add(id=id))]:
             driver.call(call)
-        seconds = [int(re.fullmatch(r"auto~(\d+)-[0-9a-f]+", key)[1]) for key in keys_of(url, "counter", id)]
+        keys = "\n".join(keys_of(url, "counter", id))
+        seconds = [int(each) for each in re.findall(r"^auto~(\d+)-[0-9a-f]+$", keys, re.MULTILINE)]
         assert len(seconds) == 3
         assert began <= min(seconds) <= max(seconds) <= time.time()
 
@@ -80,7 +82,8 @@ def test_an_old_prepared_command_is_sent_unless_a_copy_may_have_been(url: str, m
             waiting, copied, together = (counter.prepare.add({"by": 1}) for _ in range(3))
         results = own.batch([waiting, pickle.loads(pickle.dumps(copied))])
         assert [type(each) for each in results] == [Receipt, OutcomeUnknown]
-        assert own.batch([waiting])[0].replayed
+        [again] = own.batch([waiting])
+        assert isinstance(again, Receipt) and again.replayed
         assert [own.atomic([together])[0].replayed for _ in range(2)] == [False, True]
         assert counter.balance() == 2
 
@@ -128,7 +131,9 @@ def test_a_call_stops_retrying_once_its_key_may_be_forgotten(monkeypatch: pytest
         server.shutdown()
 
 
-def test_without_room_for_keys_a_paid_call_is_still_known(clients: Clients, tmp_path, pytestconfig) -> None:
+def test_without_room_for_keys_a_paid_call_is_still_known(
+    clients: Clients, tmp_path: Path, pytestconfig: pytest.Config
+) -> None:
     arguments = ["--shards", "1", "--keys-max", str(KEYS_MAX)]
     program = pytestconfig.getoption("--holdfast-program")
     with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster, Client(cluster.urls) as own:
