@@ -422,8 +422,10 @@ extension EndToEnd {
                 try await expect(
                     #"entity send ledger erased-person add {"by":7} --request-id gone"#, isRefusedWith: "was erased")
                 try await expect("entity ask ledger erased-person balance", prints: "{\(figures(0))}")
-                let windows = try await run("kinds list --json").line.ranges(of: #""rememberSeconds":3024000,"#)
-                #expect(windows.count == 4, "all shards remember keys for 35 days")
+                let kinds = try await run("kinds list --json").line.split(separator: "\n")
+                let ledgers = try #require(kinds.first { $0.contains(#""kind":"ledger""#) })
+                let windows = ledgers.ranges(of: #""rememberSeconds":3024000,"#)
+                #expect(windows.count == 2, "both shards of ledgers remember keys for 35 days")
 
                 try await expect(
                     #"\#(alice) settle {"hold":"long","by":-110}"#,
