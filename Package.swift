@@ -57,10 +57,7 @@ let package = Package(
         .module("Core/Primitives"),
         .module("Core/JSON"),
         .module("Core/Entities", ["HoldfastPrimitives", "HoldfastJSON"]),
-        // Without package access, so that it uses only what an application can.
-        .target(
-            name: "HoldfastLedger", dependencies: ["HoldfastEntities", "HoldfastJSON"], path: "Sources/Core/Ledger",
-            packageAccess: false),
+        .module("Core/Ledger", ["HoldfastEntities", "HoldfastJSON"]),
         .module("Core/Raft", ["HoldfastPrimitives", .dequeModule]),
         .module("Core/Directory", ["HoldfastPrimitives", "HoldfastJSON"]),
         .module(

@@ -424,7 +424,7 @@ SELECT
   key, caller, tag
 FROM changes;
 
--- One row per change of a ledger's balance. The other events only concern holds and messages.
+-- One row per change of a ledger's balance. The other events only concern holds, messages and the start of a window.
 CREATE VIEW local_ledger_history AS
 WITH changes AS (
   SELECT *, substr(event, 3, instr(event, '":') - 3) AS type
@@ -434,10 +434,10 @@ SELECT
   entity, revision, time,
   (SELECT CAST(json_extract(events, path || '.' || type || '.by') AS INTEGER) UNION ALL SELECT id FROM file) AS amount,
   (SELECT CAST(json_extract(events, path || '.' || type || '.balance') AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
-  (SELECT CAST(CASE type WHEN 'added' THEN 'add' WHEN 'settled' THEN 'settle' END AS TEXT) UNION ALL SELECT name FROM file) AS cause,
+  (SELECT CAST(CASE type WHEN 'added' THEN 'add' WHEN 'settled' THEN 'settle' ELSE 'expire' END AS TEXT) UNION ALL SELECT name FROM file) AS cause,
   key, caller, tag,
   (SELECT CAST(json_extract(events, path || '.' || type || '.note') AS TEXT) UNION ALL SELECT name FROM file) AS note
-FROM changes WHERE type IN ('added', 'settled');
+FROM changes WHERE type IN ('added', 'settled', 'windowEnded');
 
 -- The balances of changed ledgers. Every event has the balance after it, so the row with the newest revision counts.
 -- An event is an object whose only field is named after the event's type, and contains its data.

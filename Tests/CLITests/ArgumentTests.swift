@@ -62,10 +62,10 @@ import Testing
 
     @Test func `a parameter is a string unless it is marked as JSON`() throws {
         let sum = try parse(
-            CounterSum.self, "counter", "sum", "--param", "a=007", "--param", "b:=[1]", "--param", #"c=":="#)
+            BalanceSum<Counter>.self, "counter", "sum", "--param", "a=007", "--param", "b:=[1]", "--param", #"c=":="#)
         #expect(sum.filter.query.values.first == #"{"a":"007","b":[1],"c":"\":="}"#)
         for text in ["a", "=1", "a b=1", "a:=", #"a:=1,"b":2"#] {
-            #expect(throws: (any Error).self) { try parse(CounterSum.self, "counter", "sum", "--param", text) }
+            #expect(throws: (any Error).self) { try parse(BalanceSum<Counter>.self, "counter", "sum", "--param", text) }
         }
     }
 
@@ -85,22 +85,23 @@ import Testing
     }
 
     @Test func `an id that looks like an option comes after two dashes`() throws {
-        #expect(try parse(CounterGet.self, "counter", "get", "--", "--json").ids == ["--json"])
+        #expect(try parse(BalanceGet<Counter>.self, "counter", "get", "--", "--json").ids == ["--json"])
         #expect(!Invocation(["counter", "get", "--", "--json"]).wantsJSON)
         #expect(Invocation(["counter", "get", "x", "--json"]).wantsJSON)
     }
 
     @Test func `addresses come from the command line then the environment then the default`() throws {
-        let named = try parse(CounterGet.self, "counter", "get", "a", "--connect", "x:1, y:2", "--connect", "z:3")
+        let named = try parse(
+            BalanceGet<Counter>.self, "counter", "get", "a", "--connect", "x:1, y:2", "--connect", "z:3")
         #expect(named.cluster.addresses(environment: ["HOLDFAST_CONNECT": "e:9"]) == ["x:1", "y:2", "z:3"])
-        let unnamed = try parse(CounterGet.self, "counter", "get", "a")
+        let unnamed = try parse(BalanceGet<Counter>.self, "counter", "get", "a")
         #expect(unnamed.cluster.addresses(environment: ["HOLDFAST_CONNECT": "e:9,f:8"]) == ["e:9", "f:8"])
         #expect(unnamed.cluster.addresses(environment: [:]) == ["127.0.0.1:7400"])
         #expect(unnamed.cluster.addresses(environment: ["HOLDFAST_CONNECT": ""]) == ["127.0.0.1:7400"])
     }
 
     @Test func `an empty address on the command line is not the default`() throws {
-        let empty = try parse(CounterGet.self, "counter", "get", "a", "--connect", ",")
+        let empty = try parse(BalanceGet<Counter>.self, "counter", "get", "a", "--connect", ",")
         #expect(empty.cluster.addresses(environment: [:]) == [])
     }
 

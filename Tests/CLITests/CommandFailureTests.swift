@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test func `a refusal exits with 65`() {
-        let error = CommandError<Counter.Overflow>.refused(Counter.Overflow(balance: .max, by: 1))
+        let error = CommandError<Counter.OutOfRange>.refused(Counter.OutOfRange(balance: .max, by: 1))
         #expect(CommandFailure(error, requestID: "r").kind == .refused)
     }
 

@@ -5,7 +5,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct AtomicCommandTests {
-        @Test func `the command line reports refused changes and ignored fields`() async throws {
+        @Test func `the command line reports refused changes and unknown fields`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne(
                     arguments: ["--shards", "1"])
@@ -25,11 +25,11 @@ extension EndToEnd {
                 #expect(refused.output.hasPrefix("@a\t"))
 
                 let atomic = try await send("counter", "increment", #"{"by":1,"ttl":60}"#, "--wait", "60")
-                #expect(atomic.exit == .code(0) && atomic.errors.contains("ignored: “ttl”"), "\(atomic)")
+                #expect(atomic.exit != .code(0) && atomic.errors.contains("“ttl”"), "\(atomic)")
                 let single = try await stage.run(
                     ["entity", "send", "counter", "@a", "increment", #"{"by":1,"key":"k"}"#], at: node)
-                #expect(single.exit == .code(0) && single.output == "2\n", "\(single)")
-                #expect(single.errors.contains("ignored: “key”"), "\(single)")
+                #expect(single.exit != .code(0) && single.errors.contains("“key”"), "\(single)")
+                #expect(try await stage.run(["counter", "get", "@a"], at: node).line == "0")
             }
         }
 
@@ -46,8 +46,7 @@ extension EndToEnd {
                 let rows = (1...120).map { "rate:@user:\($0),1\n" }.joined()
                 try ("id,by\nrate:@users,1\n" + rows).write(toFile: file, atomically: true, encoding: .utf8)
                 #expect(try await run("counter load \(file)").exit == .code(0))
-                let added = try await run("ledger add credit:@acme --by 37 --min 0")
-                #expect(added.exit == .code(0) && added.errors.contains("ignored: “min”"), "\(added)")
+                #expect(try await run("ledger add credit:@acme 37").exit == .code(0))
 
                 let findings = try await run("doctor").output
                 #expect(findings.contains("120 of the 121 entities of “counter” have the tag “@user”"), "\(findings)")

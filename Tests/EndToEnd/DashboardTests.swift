@@ -42,6 +42,21 @@ extension EndToEnd {
             }
         }
 
+        @Test func `a tag shows a customer's entities of all kinds`() async throws {
+            try await run { page, address in
+                try await page.open("\(address)#kind=counter")
+                try await page.expect("$('found').textContent", has: "3 found.")
+                let post = "{ method: 'POST', body: '{\"by\":1}', headers: { 'Content-Type': 'application/json' } }"
+                for entity in ["counter/rate:@acme", "ledger/credit:@acme", "ledger/credit:@acme-labs"] {
+                    _ = try await page.value(of: "fetch('/v1/entities/\(entity)/add', \(post)).then(() => 0)")
+                }
+                _ = try await page.value(of: "($('prefix').value = '@acme', $('find').requestSubmit())")
+                try await page.expect("$('found').textContent", has: "2 with the tag @acme")
+                let ids = "[...$('entities').rows].map(row => row.cells[0].textContent)"
+                try await page.expect(ids, has: "counter rate:@acme,ledger credit:@acme")
+            }
+        }
+
         @Test func `a history goes on after an erasure, and says what is gone`() async throws {
             try await run { page, address in
                 let revisions = "` Revisions: ${[...$('rows').rows].map(row => row.dataset.revision)}.`"

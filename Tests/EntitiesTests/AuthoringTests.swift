@@ -53,7 +53,7 @@ struct AuthoringTests {
         #expect(Door.Knock.Refusal.self == Never.self)
         #expect(Door.Knock.Reply.self == String.self)
         #expect(Door.Look.Reply.self == Bool.self)
-        #expect(Counter.Increment.Refusal.self == Counter.Overflow.self)
+        #expect(Counter.Increment.Refusal.self == Counter.OutOfRange.self)
     }
 
     @Test("a command travels as its stable name and its JSON")
@@ -162,7 +162,7 @@ struct CounterTests {
             String(decoding: try JSON.encode(Counter.Event.incremented(by: 10)), as: UTF8.self)
                 == #"{"incremented":{"by":10}}"#)
         #expect(String(decoding: try JSON.encode(Counter.Increment(by: -3)), as: UTF8.self) == #"{"by":-3}"#)
-        #expect(Counter.commands.listed.map(\.name) == ["increment", "add", "set", "expire"])
+        #expect(Counter.commands.listed.map(\.name) == ["add", "increment", "set", "expire"])
         #expect(Counter.queries.listed.map(\.name) == ["balance"])
         #expect(Counter.kind == "counter")
     }
@@ -181,7 +181,7 @@ struct CounterTests {
     func overflow(_ balance: Int64, _ by: Int64) {
         var counter = Counter()
         counter.balance = balance
-        #expect(throws: Counter.Overflow(balance: balance, by: by)) { try Counter.Increment(by: by).decide(counter) }
+        #expect(throws: Counter.OutOfRange(balance: balance, by: by)) { try Counter.Increment(by: by).decide(counter) }
         #expect(throws: Never.self) { try Counter.Increment(by: -by).decide(counter) }
     }
 }

@@ -30,10 +30,10 @@ import Testing
     }
 
     @Test func `without limits, the bounds are those of 64 bits`() {
-        #expect(throws: Counter.OutOfRange(balance: .max, by: 1, max: .max)) {
+        #expect(throws: Counter.OutOfRange(balance: .max, by: 1)) {
             try Counter.Add(by: 1).decide(counter(.max))
         }
-        #expect(throws: Counter.OutOfRange(balance: -1, by: .min, min: .min)) {
+        #expect(throws: Counter.OutOfRange(balance: -1, by: .min)) {
             try Counter.Add(by: .min).decide(counter(-1))
         }
     }

@@ -82,7 +82,7 @@ import Testing
         try check([ShoppingCart.Denial.empty, .notThere(present: 1)])
         try check([Counter.Event.incremented(by: 1)])
         try check([Counter.Increment(by: 1)])
-        try check([Counter.Overflow(balance: 1, by: 1)])
+        try check([Counter.OutOfRange(balance: 1, by: 1)])
         try check([Done()])
     }
 

@@ -59,8 +59,7 @@ import Testing
             for _ in 1...2 {
                 #expect(try await ask("PUT", "/counters/c", ["Idempotency-Key: k"], body: #"{"by":4}"#).body == "4")
             }
-            // Only an increment ignores unknown members.
-            #expect(try await ask("PUT", "/counters/c", body: #"{"by":4,"bye":1}"#).body == "8")
+            #expect(try await ask("PUT", "/counters/c", body: #"{"by":4,"bye":1}"#).status == 400)
             #expect(try await ask("POST", "/sign", body: #"{"bye":1}"#).status == 400)
             let key = ["Idempotency-Key: s"]
             let (own, builtIn) = (

@@ -164,23 +164,22 @@ import Testing
     }
 
     @Test(arguments: ["counter", "ledger"])
-    func `the only limit of an add is reported if the amount moves away from it`(kind: String) async throws {
-        let cases: [(String, JSONValue?)] = [
-            (#"{"by":37,"min":0}"#, ["min"]), (#"{"max":99, "by" : -1}"#, ["max"]), (#"{"by":-1,"min":0}"#, nil),
-            (#"{"by":1,"max":999}"#, nil), (#"{"by":1,"min":0,"max":999}"#, nil), (#"{"by":1,"min":null}"#, nil),
+    func `the only limit of an add is an error if the amount moves away from it`(kind: String) async throws {
+        let cases = [
+            (#"{"by":37,"min":0}"#, 400), (#"{"max":99, "by" : -1}"#, 400), (#"{"by":-1,"min":-99}"#, 200),
+            (#"{"by":1,"max":999}"#, 200), (#"{"by":1,"min":0,"max":999}"#, 200), (#"{"by":1,"min":null}"#, 200),
         ]
         try await run { (address) async throws in
-            for (payload, ignored) in cases {
+            for (payload, status) in cases {
                 let fields = #""command":"add","payload":\#(payload)"#
                 let atomic = try await post([item("a:@t", fields)], kind: kind, at: address)
-                #expect(
-                    atomic.status == 200 && atomic.json["results"]?.array?.first?["ignored"] == ignored, "\(atomic)")
+                #expect(atomic.status == status, "\(atomic)")
                 let single = try await HTTPAnswer.to(
                     "POST", "/v1/entities/\(kind)/a:@t/add", body: payload, at: address)
-                #expect(single.status == 200 && single.json["ignored"] == ignored, "\(single)")
+                #expect(single.status == status, "\(single)")
                 let body = #"{"requests":[{"kind":"\#(kind)","id":"a:@t",\#(fields)}]}"#
                 let batch = try await HTTPAnswer.to("POST", "/v1/batch", body: body, at: address)
-                #expect(batch.json["results"]?.array?.first?["body"]?["ignored"] == ignored, "\(batch)")
+                #expect(batch.json["results"]?[0]?["status"] == .integer(Int64(status)), "\(batch)")
             }
         }
     }

@@ -165,6 +165,42 @@ import Testing
         }
     }
 
+    @Test(arguments: [RequestFailure.Outcome.unknown, .notCommitted])
+    func `a request without a final result stops its entity's later ones`(outcome: RequestFailure.Outcome) async throws
+    {
+        let arrived = Mutex<[String]>([])
+        let backend = ScriptedBackend { request in
+            guard case .command(let command) = request else { return .document([]) }
+            let name = String(decoding: command.entity + command.payload, as: UTF8.self)
+            arrived.withLock { $0.append(name) }
+            return name == #"a{"to":2}"# ? .failed(RequestFailure(outcome, .timedOut, "late")) : Self.committed()
+        }
+        try await GatewayStage.run(backend) { (address) async throws in
+            let sets = (1...3).flatMap { to in ["a", "b"].map { item($0, #""command":"set","payload":{"to":\#(to)}"#) }
+            }
+            let found = try await results(sets + [item("a", balance)], at: address).map { $0["status"]?.integer }
+            #expect(found == [200, 200, outcome == .unknown ? 504 : 503, 200, 503, 200, 503])
+        }
+        #expect(arrived.withLock { $0.filter { $0.hasPrefix("a") } } == [#"a{"to":1}"#, #"a{"to":2}"#])
+    }
+
+    @Test(arguments: modelSeeds(fixed: 1...20, new: 200))
+    func `requests share a round only if their order cannot matter`(seed: UInt64) {
+        var random = RandomGenerator(seed: seed)
+        let choices = Array([BatchOrder.Effect.increment, .read, .other].prefix(.random(in: 1...3, using: &random)))
+        let effects = (0..<30).map { _ in choices[.random(in: choices.indices, using: &random)] }
+        let subjects = effects.map { _ in Int.random(in: 0..<4, using: &random) }
+        let rounds = BatchOrder.rounds(of: effects) { subjects[$0] } ?? effects.map { _ in 0 }
+        for subject in 0..<4 {
+            let own = effects.indices.filter { subjects[$0] == subject }
+            #expect(own.first.map { rounds[$0] } ?? 0 == 0)
+            for (earlier, later) in zip(own, own.dropFirst()) {
+                let commutes = effects[earlier] == effects[later] && effects[later] != .other
+                #expect(rounds[later] == rounds[earlier] + (commutes ? 0 : 1))
+            }
+        }
+    }
+
     @Test func `each request takes a slot, and gives it back`() async throws {
         try await GatewayStage.run(ScriptedBackend { _ in Self.committed() }) {
             $0.requestsMax = 2

@@ -27,48 +27,44 @@ import Testing
         }
     }
 
-    @Test func `increment refuses the members of add, and ignores others as before`() async throws {
-        try await GatewayStage.runNode { address in
-            for member in ["min", "max", "expiresIn", "Max", "EXPIRESIN", "expires_in", "Minimum"] {
-                let answer = try await HTTPAnswer.to(
-                    "POST", Self.path + "/increment", body: #"{"by":1,"\#(member)":5}"#, at: address)
-                #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
-                #expect(answer.message.contains("“\(member)”") && answer.message.contains("“add”"), "\(answer)")
+    @Test func `increment is another name of add, also under a key`() async throws {
+        try await GatewayStage.runNode { (address) async throws in
+            func post(_ name: String, _ body: String, _ headers: [String] = []) async throws -> HTTPAnswer {
+                try await .to("POST", "\(Self.path)/\(name)", headers, body: body, at: address)
             }
-            let other = try await HTTPAnswer.to(
-                "POST", Self.path + "/increment", body: #"{"by":1,"note":5}"#, at: address)
-            #expect(other.json["reply"] == 1 && other.json["ignored"] == ["note"])
+            for _ in 1...2 {
+                #expect(try await post("increment", #"{"by":1}"#, ["Idempotency-Key: k"]).json["reply"] == 1)
+            }
+            #expect(try await post("increment", #"{"by":1,"max":1}"#).status == 422)
+            #expect(try await post("increment", #"{"by":1,"max":2}"#).json["reply"] == 2)
         }
     }
 
-    @Test func `increment rejects a key or revision that has no effect, and lists a caller's own fields`() async throws
-    {
+    @Test(arguments: ["increment", "add", "balance"])
+    func `an unknown field or parameter is an error`(name: String) async throws {
+        let amount = name == "balance" ? "" : #""by":1,"#
         try await GatewayStage.runNode { address in
-            func increment(_ body: String, _ headers: [String] = []) async throws -> HTTPAnswer {
-                try await .to("POST", Self.path + "/increment", headers, body: body, at: address)
-            }
-            for field in ["key", "Key", "ifRevision", "IFREVISION"] {
-                let answer = try await increment(#"{"by":1,"\#(field)":"x"}"#)
+            for field in ["limit", "Max", "expires_in", "key", "ifRevision", "note"] {
+                let body = #"{\#(amount)"\#(field)":5}"#
+                let answer = try await HTTPAnswer.to("POST", "\(Self.path)/\(name)", body: body, at: address)
                 #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
             }
-            let proxied = try await increment(#"{"by":1,"key":"k"}"#, ["Idempotency-Key: auto~1-4711"])
-            #expect(proxied.status == 400 && proxied.errorCode == "unknown-member", "\(proxied)")
-            let repeated = try await increment(#"{"by":1,"id":"a","key":"k","Max":null}"#, ["Idempotency-Key: k"])
-            #expect(repeated.json["reply"] == 1 && repeated.json["ignored"] == ["Max", "id", "key"], "\(repeated)")
-            let own = try await increment(#"{"by":1,"id":"event-17","kind":"download","query":"shoes","payload":{}}"#)
-            #expect(own.json["reply"] == 2 && own.json["ignored"] == ["id", "kind", "payload", "query"], "\(own)")
-            let keyed = try await increment(#"{"by":1,"key":"photo.png"}"#, ["Idempotency-Key: other"])
-            #expect(keyed.json["reply"] == 3 && keyed.json["ignored"] == ["key"], "\(keyed)")
-            #expect(try await !increment(#"{"by": 1}"#).body.contains("ignored"))
+            let body = name == "balance" ? "{}" : #"{"by":1}"#
+            let answer = try await HTTPAnswer.to("POST", "\(Self.path)/\(name)?limit=5", body: body, at: address)
+            #expect(answer.status == 400, "\(answer)")
+            #expect(try await HTTPAnswer.to("GET", Self.path + "/balance", at: address).json["reply"] == 0)
+        }
+    }
 
-            let items = ["key", "ttl"].map {
-                #"{"kind":"counter","id":"a","command":"increment","payload":{"by":1,"\#($0)":"x"}}"#
+    @Test func `a refusal starts a window if none is running`() async throws {
+        try await GatewayStage.runNode { address in
+            func post(_ name: String, _ body: String) async throws -> HTTPAnswer {
+                try await .to("POST", "\(Self.path)/\(name)", body: body, at: address)
             }
-            let batch = try await HTTPAnswer.to(
-                "POST", "/v1/batch", body: #"{"requests":[\#(items.joined(separator: ","))]}"#, at: address)
-            let results = try #require(batch.json["results"]?.array)
-            #expect(results[0]["status"] == 400)
-            #expect(results[1]["body"]?["ignored"] == ["ttl"])
+            #expect(try await post("set", #"{"to":5}"#).json["expiresIn"] == nil)
+            let refused = try await post("add", #"{"by":1,"max":5,"expiresIn":1}"#)
+            #expect(refused.status == 422 && refused.fields["retry-after"] == "1", "\(refused)")
+            try await wait("the window's end") { try await post("balance", "{}").json["reply"] == 0 }
         }
     }
 
@@ -85,7 +81,9 @@ import Testing
                 try await .to("POST", path + "/add", body: body, at: address)
             }
             let call = #"{"by":1,"max":1,"expiresIn":3600}"#
-            #expect(try await add(call).status == 200)
+            #expect(try await add(call).json["expiresIn"] == 3_600)
+            let read = try await HTTPAnswer.to("GET", Self.path + "/balance", at: address)
+            #expect((3_000...3_600).contains(read.json["expiresIn"]?.integer ?? 0), "\(read)")
             let refused = try await add(call)
             let seconds = try #require(refused.fields["retry-after"].flatMap { Int($0) }, "\(refused)")
             #expect(refused.status == 422 && (3_000...3_601).contains(seconds))

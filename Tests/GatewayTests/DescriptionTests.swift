@@ -142,7 +142,7 @@ import Testing
     private static func stable(_ value: JSONValue) -> JSONValue {
         let varying: Set = [
             "shard", "index", "term", "recordedAt", "position", "due", "since", "expiresAt", "clean", "pending",
-            "dueInMilliseconds",
+            "dueInMilliseconds", "expiresIn",
         ]
         if let items = value.array { return .array(items.map(stable)) }
         guard let fields = value.object?.members else { return value }

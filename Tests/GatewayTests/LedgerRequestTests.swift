@@ -81,6 +81,21 @@ import Testing
         }
     }
 
+    @Test func `a change that names a hold is awaited by default`() async throws {
+        try await run(Ledger.self, AccessLimits()) { post in
+            let answer = try await post(
+                "/v1/entities/ledger/a/add", #"{"by":-1,"also":[{"id":"b","by":1,"hold":"h"}]}"#)
+            #expect(answer.status == 202 && answer.json["undelivered"] == true, "\(answer)")
+        }
+    }
+
+    @Test(arguments: [false, true]) func `a window needs both directions of a token`(maySubtract: Bool) async throws {
+        try await run(Ledger.self, AccessLimits(subtractFrom: maySubtract ? ["calls"] : [], addTo: ["calls"])) { post in
+            let answer = try await post("/v1/entities/ledger/calls/add", #"{"by":1,"max":5,"expiresIn":60}"#)
+            #expect(maySubtract ? answer.json["expiresIn"] == 60 : answer.status == 403, "\(answer)")
+        }
+    }
+
     @Test(arguments: [
         (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1}"#, 200),
         (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1},{"id":"yours","by":-1}"#, 403),

@@ -45,7 +45,6 @@ import Testing
                 ("aggregates/counter?group-by=id&prefix=z", #"{"count":0,"groups":[]}"#),
                 ("aggregates/counter?where=balance%3E100", #"{"count":2}"#),
                 ("aggregates/counter?where=%22balance%22%3E100", #"{"count":2}"#),
-                ("entities/counter/a2/balance?_=1", #"{"reply":2,"revision":1}"#),
                 ("aggregates/counter?where=false&sum=balance&max=balance", #"{"count":0,"sum":0,"max":null}"#),
             ] { #expect(try await ask("GET", path).body == body) }
         }
@@ -59,7 +58,8 @@ import Testing
                 ("aggregates/counter?where=balanse%3E1", "bad-expression", "it has: balance"),
                 ("entities/counter?order-by=Balance", "bad-expression", "it has: balance"),
                 ("entities/counter/a1/balance?at=2020-01-01T00:00:00Z", "unknown-member", "current state"),
-                ("entities/counter/a1/balance?_=1&Revision=1", "unknown-member", "current state"),
+                ("entities/counter/a1/balance?Revision=1", "unknown-member", "current state"),
+                ("entities/counter/a1/balance?_=1", "unknown-member", "“_”"),
                 ("aggregates/counter?sum=", "malformed", "is empty"),
                 ("aggregates/counter?group-by=", "malformed", "is empty"),
                 ("aggregates/counter?group-by=1", "bad-expression", "a constant"),

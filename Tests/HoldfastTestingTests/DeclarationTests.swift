@@ -74,7 +74,7 @@ private struct Gate: CallableEntity {
                     try await gate.send(Gate.Pass(name: name), requestID: "same")
                 }
                 let refusal = try #require(error?.refusal)
-                #expect(refusal.expiresAt == nil && refusal.adviceWithoutExpiry == nil)
+                #expect(refusal.expiresAt == nil)
             }
         }
     }

@@ -25,7 +25,7 @@ import Testing
     @Test func `a correct entity produces replies and refusals, and no complaint`() throws {
         let counter = EntityTester<Counter>()
         #expect(try counter.send(Counter.Increment(by: 3)) == 3)
-        #expect(throws: Counter.Overflow(balance: 3, by: .max)) { try counter.send(Counter.Increment(by: .max)) }
+        #expect(throws: Counter.OutOfRange(balance: 3, by: .max)) { try counter.send(Counter.Increment(by: .max)) }
         #expect(counter.newestEvents == [])
         #expect(try counter.ask(Counter.Balance()) == 3)
         #expect(counter.events == [.incremented(by: 3)])

@@ -5,7 +5,7 @@ import HoldfastTesting
 import TestSupport
 import Testing
 
-/// The recipe "Let credits expire" of the charging guide, against a model that has a balance for each sale.
+/// The recipe of the guide "Let credits expire", against a model that has a balance for each sale.
 @Suite(.queued) struct ExpiringCreditsTests {
     private struct Sale {
         var lastDay: Int

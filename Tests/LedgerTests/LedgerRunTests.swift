@@ -37,6 +37,9 @@ import Testing
             .released(by: 1, balance: 2, hold: "h", estimate: 3), .expired(by: 1, balance: 2, hold: "h", estimate: 3),
             .forgotten(by: 1, balance: 2, through: until),
             .undelivered(by: 1, balance: 2, revision: .max, change: change, reason: "why"),
+            .windowStarted(
+                by: 0, balance: 2, until: until, expiresIn: hasOptions ? 5 : nil, per: hasOptions ? nil : .day),
+            .windowEnded(by: -2, balance: 0),
         ]
         let coder = JSONCoder<Ledger.Event>()
         for event in events {

@@ -199,10 +199,15 @@ import Testing
         #expect(lists.map(\.complete) == [false, false, true] && lists.map(\.undelivered.count) == [100, 0, 1])
     }
 
+    @Test(arguments: [Ledger.Reserve(hold: "a", by: 5_000, min: 0), Ledger.Reserve(hold: "a", by: -1, max: 5)])
+    func `a reservation's only limit must be able to apply`(command: Ledger.Reserve) throws {
+        let decision = try command.decide(Ledger(), in: Context(id: "a"))
+        #expect(decision.problem?.message.contains("no effect") == true && decision.events.isEmpty)
+    }
+
     @Test(arguments: [
         (#"{"hold":"a b","by":1}"#, "visible ASCII"), (#"{"hold":"","by":1}"#, "visible ASCII"),
         (#"{"hold":"é","by":1}"#, "visible ASCII"), (#"{"hold":"a","by":0}"#, "must not be 0"),
-        (#"{"hold":"a","by":5000,"min":0}"#, "no effect"), (#"{"hold":"a","by":-1,"max":5}"#, "no effect"),
         (#"{"hold":"a","by":1,"releaseIn":0}"#, "1 to 31622400 seconds"),
         (#"{"hold":"a","by":1,"min":2,"max":1}"#, "above `max`"), (#"{"hold":"a","by":1,"maximum":1}"#, "maximum"),
         (#"{"hold":"a","by":1,"note":"\#(String(repeating: "é", count: 129))"}"#, "has 258 bytes"),

@@ -33,7 +33,7 @@ import Testing
             let retry = try await counters["a:@t"].send(Counter.Increment(by: 5), requestID: used)
             #expect(retry.reply == 5 && retry.isReplayed)
 
-            let error = await #expect(throws: CommandError<Counter.Overflow>.self) {
+            let error = await #expect(throws: CommandError<Counter.OutOfRange>.self) {
                 try await counters["a:@t"].send(Counter.Increment(by: 5), requestID: unused)
             }
             #expect(error?.unknownOutcome != nil && "\(error!)".contains("more than ten minutes old"))

@@ -267,7 +267,8 @@ extension Engine {
                     replica.tally.counts.committed += 1
                 }
                 tally.commitLatency.record((now - waiter.arrived).nanoseconds)
-                let response = replica.committed(applied.reply)
+                var response = replica.committed(applied.reply)
+                if waiter.expiresIn > 0 { response = response.expiring(in: waiter.expiresIn) }
                 respond(to: waiter.origin, waiter.isReplay ? response.replayed(true) : response)
             } else {
                 respond(to: waiter.origin, .json(clusterMap()))

@@ -45,15 +45,13 @@ public struct CommandTarget: Hashable, Sendable {
 
 /// A refusal that holds until the next of the entity's ``Entity/timersBeforeCommands`` fires, as a rate limit's does.
 public protocol ExpiringRefusal: Error, Codable {
-    /// When that timer is due; nil if none is pending. The shard sets it, and HTTP answers with `Retry-After`.
+    /// When that timer is due. The shard sets it if one is pending, and HTTP then responds with `Retry-After`.
     var expiresAt: Moment? { get set }
-    /// A sentence to add to the refusal's message if no timer is pending.
-    var adviceWithoutExpiry: String? { get }
 }
 
-extension ExpiringRefusal {
-    /// Nil.
-    public var adviceWithoutExpiry: String? { nil }
+/// A refusal that would hold forever if no timer is pending, and therefore sets one for its own `expiresAt`.
+package protocol WindowStartingRefusal: ExpiringRefusal {
+    func actions(startingWindowAt now: Moment) -> [Action]
 }
 
 /// A query that tells which messages of a command their receivers have refused.
@@ -83,11 +81,13 @@ public enum CallStep: Sendable {
 }
 
 extension Command {
-    /// The refusal with its `expiresAt`, if it has one.
-    package static func refusal(_ refusal: Refusal, expiringAt moment: Moment?) -> (refusal: Refusal, advice: String?) {
-        guard var expiring = refusal as? any ExpiringRefusal else { return (refusal, nil) }
-        expiring.expiresAt = moment
-        return (expiring as? Refusal ?? refusal, moment == nil ? expiring.adviceWithoutExpiry : nil)
+    /// An expiring refusal with the time of the pending timer, or with the actions that start one.
+    package static func expiring(_ refusal: Refusal, in context: Context) -> (refusal: Refusal, actions: [Action]) {
+        guard let due = context.expiry, var expiring = refusal as? any ExpiringRefusal else {
+            return (refusal, (refusal as? any WindowStartingRefusal)?.actions(startingWindowAt: context.now) ?? [])
+        }
+        expiring.expiresAt = due
+        return (expiring as? Refusal ?? refusal, [])
     }
 
     /// Nil if the command's refusals do not expire.

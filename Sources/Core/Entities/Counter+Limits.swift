@@ -6,9 +6,10 @@ extension Counter {
     /// Adds `by` within limits, and replies with the new balance.
     ///
     /// ```swift
-    /// try await counters["alice"].send(Counter.Add(by: 1, max: 1_000, expiresIn: 60))
+    /// try await counters["alice"].send(Counter.Add(by: 1, max: 1_000, per: .minute))
     /// ```
-    /// The limits hold for this command only. A balance outside them may move towards them.
+    /// The limits hold for this command only. A balance outside them may move towards them, but a single limit that
+    /// the amount moves away from is an error.
     public struct Add: Command, Hashable {
         /// The amount; may be negative.
         public var by: Int64
@@ -16,31 +17,51 @@ extension Counter {
         public var min: Int64?
         /// A positive amount is refused if the balance would end above this.
         public var max: Int64?
-        /// Seconds until the balance returns to 0, from 1 to 100 years. An expiry that is pending keeps its time, and
-        /// takes effect before any later command.
+        /// Starts a ``LimitWindow`` of so many seconds, from 1 to 100 years. A window that is running keeps its end.
+        ///
+        /// A command that `max` refuses starts the window too, so that no limit refuses forever.
         public var expiresIn: Int64?
-
-        package static let expiryRange: ClosedRange<Int64> = 1...100 * 365 * 86_400
+        /// In place of `expiresIn`: the window ends with the current period of the UTC calendar.
+        public var per: LimitWindow.Period?
 
         /// Adds `by`.
-        public init(by: Int64, min: Int64? = nil, max: Int64? = nil, expiresIn: Int64? = nil) {
+        public init(
+            by: Int64, min: Int64? = nil, max: Int64? = nil, expiresIn: Int64? = nil, per: LimitWindow.Period? = nil
+        ) {
             self.by = by
             self.min = min
             self.max = max
             self.expiresIn = expiresIn
+            self.per = per
         }
 
-        public func decide(_ counter: Counter) throws(OutOfRange) -> Decision<Event, Int64> {
+        public func decide(_ counter: Counter, in context: Context) throws(OutOfRange) -> Decision<Event, Int64> {
             let (sum, isOverflow) = counter.balance.addingReportingOverflow(by)
+            guard !isOverflow, min == nil, max == nil, expiresIn == nil, per == nil else {
+                return try decideWithinLimits(counter, in: context)
+            }
+            return Decision(.incremented(by: by), reply: sum)
+        }
+
+        @inline(never)
+        private func decideWithinLimits(_ counter: Counter, in context: Context) throws(OutOfRange)
+            -> Decision<Event, Int64>
+        {
+            if let failure = context.idleLimit(by: by, min: min, max: max) {
+                return Decision.reply(counter.balance).invalid(failure)
+            }
+            let (sum, isOverflow) = counter.balance.addingReportingOverflow(by)
+            let end = LimitWindow(expiresIn: expiresIn, per: per)?.end(startingAt: context.now)
             if by > 0, isOverflow || sum > (max ?? .max) {
-                throw OutOfRange(balance: counter.balance, by: by, max: max ?? .max).within(expiresIn)
+                var refusal = OutOfRange(balance: counter.balance, by: by, max: max)
+                if max != nil { refusal.expiresAt = end }
+                throw refusal
             }
             if by < 0, isOverflow || sum < (min ?? .min) {
-                throw OutOfRange(balance: counter.balance, by: by, min: min ?? .min).within(expiresIn)
+                throw OutOfRange(balance: counter.balance, by: by, min: min)
             }
             let decision = Decision(Event.incremented(by: by), reply: sum)
-            guard let expiresIn else { return decision }
-            return decision.after(.seconds(expiresIn), as: Counter.expiryTimer, send: Expire(), unlessPending: true)
+            return end.map { decision.startingWindow(of: $0 - context.now) } ?? decision
         }
     }
 
@@ -66,7 +87,7 @@ extension Counter {
         }
     }
 
-    /// The balance would cross a limit of ``Add``, or leave the range of 64-bit integers; nothing was changed.
+    /// The balance would cross a limit of ``Add``, or leave the range of 64-bit integers. It stays as it was.
     public struct OutOfRange: ExpiringRefusal, Hashable, CustomStringConvertible {
         /// The counter's balance.
         public var balance: Int64
@@ -76,12 +97,8 @@ extension Counter {
         public var min: Int64?
         /// The limit, if the amount is positive.
         public var max: Int64?
-        /// When the balance returns to 0; nil if no expiry is pending. Refusals that differ only in this are equal.
+        /// When the balance returns to 0; nil if no window is running. Refusals that differ only in this are equal.
         public var expiresAt: Moment?
-        /// The command's `expiresIn`.
-        private var window: Int64?
-
-        private enum CodingKeys: String, CodingKey { case balance, by, min, max, expiresAt }
 
         /// The refusal to add `by` to `balance`.
         public init(balance: Int64, by: Int64, min: Int64? = nil, max: Int64? = nil) {
@@ -92,16 +109,9 @@ extension Counter {
         }
 
         public var description: String {
-            let limit = max.map { "above the maximum of \($0)" } ?? "below the minimum of \(min ?? .min)"
-            return "\(balance) \(by < 0 ? "-" : "+") \(by.magnitude) is \(limit); the balance stays \(balance)"
-        }
-
-        /// A refusal starts no window, as that would wipe a balance although the caller was told that nothing has changed.
-        public var adviceWithoutExpiry: String? {
-            guard let window, balance != 0 else { return nil }
-            return
-                "No expiry is pending, so waiting does not help: set the counter to 0, or start a window by adding 0 "
-                + "with an expiry of \(window) s"
+            let limit = max.map { "above the maximum of \($0)" } ?? min.map { "below the minimum of \($0)" }
+            return "\(balance) \(by < 0 ? "-" : "+") \(by.magnitude) is \(limit ?? "not a 64-bit integer"); "
+                + "the balance stays \(balance)"
         }
 
         public static func == (left: OutOfRange, right: OutOfRange) -> Bool {
@@ -111,12 +121,6 @@ extension Counter {
         public func hash(into hasher: inout Hasher) {
             hasher.combine(balance)
             hasher.combine(by)
-        }
-
-        fileprivate func within(_ seconds: Int64?) -> OutOfRange {
-            var refusal = self
-            refusal.window = seconds
-            return refusal
         }
     }
 
@@ -134,17 +138,32 @@ extension Counter {
     }
 }
 
+extension Counter.OutOfRange: WindowStartingRefusal {
+    package func actions(startingWindowAt now: Moment) -> [Action] {
+        expiresAt.map { Decision<Counter.Event, Done>.reply(Done()).startingWindow(of: $0 - now).actions } ?? []
+    }
+}
+
+extension Decision where Event == Counter.Event {
+    fileprivate func startingWindow(of length: Duration) -> Decision {
+        after(length, as: Counter.expiryTimer, send: Counter.Expire(), unlessPending: true)
+    }
+}
+
 extension Counter.Add: DirectJSON {
     public init(json: JSONReader) throws {
         self.init(
             by: try json.member("by").int64(), min: try json.optionalMember("min")?.int64(),
-            max: try json.optionalMember("max")?.int64(), expiresIn: try json.optionalMember("expiresIn")?.int64())
+            max: try json.optionalMember("max")?.int64(), expiresIn: try json.optionalMember("expiresIn")?.int64(),
+            per: try json.optionalMember("per")?.value(LimitWindow.Period.self))
         if let min, let max, min > max { throw JSONError(.invalidValue, "\(min) is above `max`, \(max)", path: "min") }
-        if let expiresIn, !Self.expiryRange.contains(expiresIn) {
-            throw JSONError(
-                .invalidValue, "must be 1 to \(Self.expiryRange.upperBound) seconds, not \(expiresIn)",
-                path: "expiresIn")
+        if let flaw = LimitWindow(expiresIn: expiresIn, per: per)?.flaw {
+            throw JSONError(.invalidValue, flaw, path: "expiresIn")
         }
+    }
+
+    public static func recognize(_ json: [UInt8]) -> Counter.Add? {
+        JSONReader.int64(in: json, after: #"{"by":"#, before: "}").map { Counter.Add(by: $0) }
     }
 
     public func write(to json: inout JSONWriter) {
@@ -153,6 +172,7 @@ extension Counter.Add: DirectJSON {
             if let min { json.member("min", min) }
             if let max { json.member("max", max) }
             if let expiresIn { json.member("expiresIn", expiresIn) }
+            if let per { json.member("per", per.rawValue) }
         }
     }
 }

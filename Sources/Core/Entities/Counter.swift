@@ -5,7 +5,7 @@ import HoldfastPrimitives
 public struct Counter: Entity, AlwaysStorable, Hashable {
     public static let kind = "counter"
     public static let commands: Commands<Self> = [
-        "increment": Increment.self, "add": Add.self, "set": SetBalance.self, "expire": Expire.self,
+        "add": Add.self, "increment": Add.self, "set": SetBalance.self, "expire": Expire.self,
     ]
     public static let queries: Queries<Self> = ["balance": Balance.self]
     /// A window ends before any later command counts in it.
@@ -28,46 +28,14 @@ public struct Counter: Entity, AlwaysStorable, Hashable {
         }
     }
 
-    /// Adds `by`, which may be negative, and replies with the new balance. ``Add`` has limits and an expiry.
-    public struct Increment: Command, Hashable {
-        /// The amount; may be negative.
-        public var by: Int64
-
-        /// True, as it will never get another member, and callers may send their own. The members of
-        /// ``Add`` are rejected all the same, in any letter case.
-        public static let ignoresUnknownMembers = true
-
-        /// Adds `by`.
-        public init(by: Int64) { self.by = by }
-
-        public func decide(_ counter: Counter) throws(Overflow) -> Decision<Event, Int64> {
-            let (sum, isOverflow) = counter.balance.addingReportingOverflow(by)
-            guard !isOverflow else { throw Overflow(balance: counter.balance, by: by) }
-            return Decision(.incremented(by: by), reply: sum)
-        }
-    }
+    /// Another name of ``Add``.
+    public typealias Increment = Add
 
     /// Replies with the balance.
     public struct Balance: Query, Hashable {
         /// Asks for the balance.
         public init() {}
         public func answer(_ counter: Counter) -> Int64 { counter.balance }
-    }
-
-    /// The sum would leave the range of 64-bit integers; nothing was changed.
-    public struct Overflow: Error, Codable, Hashable, CustomStringConvertible {
-        /// The counter's balance.
-        public var balance: Int64
-        /// What was to be added.
-        public var by: Int64
-
-        /// The refusal to add `by` to `balance`.
-        public init(balance: Int64, by: Int64) {
-            self.balance = balance
-            self.by = by
-        }
-
-        public var description: String { "\(balance) + \(by) is not a 64-bit integer; the balance stays \(balance)" }
     }
 }
 
@@ -109,34 +77,6 @@ extension Counter.Event: DirectJSON {
         case .incremented(let amount):
             json.object { $0.object("incremented") { $0.member("by", amount) } }
         }
-    }
-}
-
-extension Counter.Increment: DirectJSON {
-    /// The fields of ``Counter/Add``, and its limits spelled out. Ignoring one would count beyond the caller's limit.
-    private static let rejectedFields = Set(
-        (Mirror(reflecting: Counter.Add(by: 0)).children.compactMap(\.label) + ["minimum", "maximum"])
-            .map(NearestName.folded))
-
-    public init(json: JSONReader) throws {
-        by = try json.member("by").int64()
-        guard (try? json.onlyMember()) == nil else { return }
-        for name in try json.value([String: JSONText].self).keys.sorted()
-        where name != "by" && Self.rejectedFields.contains(NearestName.folded(name)) {
-            guard try json.optionalMember(name) != nil else { continue }
-            throw Failure(
-                .unknownMember,
-                "increment has no member “\(name)”, and nothing happened. Send the command “add”, which has "
-                    + "min, max and expiresIn")
-        }
-    }
-
-    public static func recognize(_ json: [UInt8]) -> Counter.Increment? {
-        JSONReader.int64(in: json, after: #"{"by":"#, before: "}").map(Counter.Increment.init)
-    }
-
-    public func write(to json: inout JSONWriter) {
-        json.object { $0.member("by", by) }
     }
 }
 

@@ -10,7 +10,7 @@ public struct Decision<Event, Reply> {
     /// Messages, timers and effects.
     @inline(__always) package var actions: [Action] { chain?.all ?? [] }
     @usableFromInline var chain: ActionChain?
-    /// Why one of them cannot be recorded.
+    /// Why the command fails instead, as a clause to follow “because”.
     @usableFromInline package var problem: Failure?
 
     // Inlinable, so that the compiler specializes them for an application's types as it does for the counter's.
@@ -207,8 +207,14 @@ extension Decision {
         return decision
     }
 
-    /// The first error is kept and fails the whole decision later, so that an author can chain calls without `try`.
     private func failing(_ failure: Failure) -> Decision {
+        invalid(Failure(failure.code, "its messages, timers or effects cannot be recorded: \(failure.message)"))
+    }
+
+    /// Makes the command fail. Unlike a refusal, that leaves its idempotency key unused.
+    ///
+    /// The first error is kept and fails the whole decision later, so that an author can chain calls without `try`.
+    package func invalid(_ failure: Failure) -> Decision {
         var decision = self
         decision.problem = problem ?? failure
         return decision
@@ -269,6 +275,10 @@ public struct Context: Sendable {
     /// For `ExpiringRefusal`. Not recorded, so `decide` must not see it.
     package var expiry: Moment?
     package var hasUncheckedTargets = false
+    /// Whether the command is a message, timer or follow-up, and not a client's.
+    package var isWork = false
+    /// False while a node of the previous release may have to read the decision.
+    package var isFinalized = true
     package var request: Optional<RequestID>
     package var salt: UniqueID
     private var span: Optional<Traceparent>

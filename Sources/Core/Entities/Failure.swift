@@ -45,6 +45,8 @@ extension Failure.Code {
     public static let unknownKind = Self("unknown-kind")
     /// The kind was created without tags, which atomic requests need.
     public static let kindNotTagged = Self("kind-not-tagged")
+    /// The command needs a format that the cluster gets with `cluster finalize`.
+    package static let notFinalized = Self("not-finalized")
     /// The kind lists no such command.
     public static let unknownCommand = Self("unknown-command")
     /// The command has a member that the kind's code does not know, perhaps from a newer program. Nothing happened. See

@@ -112,7 +112,7 @@ extension Command {
                 var receipt = Receipt(
                     reply: try JSON.decode(Reply.self, from: raw.reply), shard: raw.shard, index: raw.index,
                     term: raw.term, revision: raw.revision)
-                receipt.isReplayed = raw.isReplayed
+                receipt.marks = raw.marks
                 return receipt
             } catch {
                 throw .outcomeUnknown(

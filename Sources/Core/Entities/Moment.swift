@@ -68,6 +68,9 @@ extension Duration {
         return .seconds(isOverflow ? (count < 0 ? Int64.min : .max) : product)
     }
 
+    /// So that whoever waits for so many seconds is not early.
+    package var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
+
     /// Saturates.
     package var wholeMilliseconds: Int64 {
         let (whole, isOverflow) = components.seconds.multipliedReportingOverflow(by: 1_000)

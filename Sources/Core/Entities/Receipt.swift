@@ -17,10 +17,13 @@ public struct Receipt<Reply: Sendable>: Sendable {
     /// That attempt may be a retry within the same call, as after a failover. Always false without a request id of the
     /// caller's own. Receipts that differ only in this are equal.
     public var isReplayed: Bool {
-        get { replay.isSet }
-        set { replay.isSet = newValue }
+        get { marks.isReplayed }
+        set { marks.isReplayed = newValue }
     }
-    @usableFromInline var replay: ReplayFlag
+    /// The time until the entity's ``LimitWindow`` ends, by the cluster's clock, and rounded up to whole seconds. It is nil
+    /// if no window is running. Receipts that differ only in this are equal.
+    public var expiresIn: Duration? { marks.expiresIn == 0 ? nil : .seconds(marks.expiresIn) }
+    @usableFromInline package var marks: ResponseMarks
 
     /// Creates a receipt, for example in a test.
     public init(reply: Reply, shard: ShardID, index: LogIndex, revision: UInt64) {
@@ -33,20 +36,23 @@ public struct Receipt<Reply: Sendable>: Sendable {
         self.index = index
         self.term = term
         self.revision = revision
-        replay = ReplayFlag()
+        marks = ResponseMarks()
     }
 }
 
 extension Receipt: Equatable where Reply: Equatable {}
 extension Receipt: Hashable where Reply: Hashable {}
 
-/// Marks the answer to a repeated idempotency key. All flags are equal, so that a retry's answer equals the first.
-@usableFromInline package struct ReplayFlag: Hashable, Sendable {
-    package var isSet = false
+/// What may differ between the responses to one idempotency key. All marks are equal, so that a retry's response equals
+/// the first.
+@usableFromInline package struct ResponseMarks: Hashable, Sendable {
+    /// The seconds until the first of the entity's `timersBeforeCommands` is due; 0 if none is pending.
+    package var expiresIn: UInt32 = 0
+    package var isReplayed = false
 
     @usableFromInline package init() {}
 
-    @usableFromInline package static func == (left: ReplayFlag, right: ReplayFlag) -> Bool { true }
+    @usableFromInline package static func == (left: ResponseMarks, right: ResponseMarks) -> Bool { true }
     @usableFromInline package func hash(into hasher: inout Hasher) {}
 }
 

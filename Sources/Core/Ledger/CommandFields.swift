@@ -1,7 +1,8 @@
+import HoldfastEntities
 import HoldfastJSON
 
 /// The name of a field of a command.
-enum Member: CodingKey { case hold, by, min, max, releaseIn, note, also, strict, kind, id }
+enum Member: CodingKey { case hold, by, min, max, expiresIn, per, releaseIn, note, also, strict, kind, id }
 
 /// The part of a keyed container that commands need, so that `Codable` and `DirectJSON` share their validation.
 protocol CommandFields {
@@ -12,6 +13,7 @@ protocol CommandFields {
     func decodeIfPresent(_ type: String.Type, forKey key: Member) throws -> String?
     func decodeIfPresent(_ type: Bool.Type, forKey key: Member) throws -> Bool?
     func decodeIfPresent(_ type: [Ledger.Change].Type, forKey key: Member) throws -> [Ledger.Change]?
+    func decodeIfPresent(_ type: LimitWindow.Period.Type, forKey key: Member) throws -> LimitWindow.Period?
 }
 
 extension KeyedDecodingContainer: CommandFields where K == Member {}
@@ -37,5 +39,9 @@ extension JSONReader: CommandFields {
 
     func decodeIfPresent(_: [Ledger.Change].Type, forKey key: Member) throws -> [Ledger.Change]? {
         try optionalMember(key.stringValue)?.value([Ledger.Change].self)
+    }
+
+    func decodeIfPresent(_: LimitWindow.Period.Type, forKey key: Member) throws -> LimitWindow.Period? {
+        try optionalMember(key.stringValue)?.value(LimitWindow.Period.self)
     }
 }

@@ -13,6 +13,7 @@ extension Ledger.Add: DirectJSON {
             json.member("by", by)
             if let min { json.member("min", min) }
             if let max { json.member("max", max) }
+            json.window(expiresIn: expiresIn, per: per)
             if let note { json.member("note", note) }
             if let also { json.member("also", also) }
         }
@@ -28,6 +29,7 @@ extension Ledger.Reserve: DirectJSON {
             json.member("by", by)
             if let min { json.member("min", min) }
             if let max { json.member("max", max) }
+            json.window(expiresIn: expiresIn, per: per)
             if let releaseIn { json.member("releaseIn", releaseIn) }
             if let note { json.member("note", note) }
         }
@@ -101,7 +103,7 @@ extension Ledger.Settled: DirectJSON {
     public init(json: JSONReader) throws {
         try self.init(
             Ledger.Figures(json: json), overrun: json.member("overrun").int64(), late: json.member("late").bool(),
-            call: json.optionalMember("call")?.string())
+            call: json.optionalMember("call")?.string(), estimates: json.optionalMember("estimates")?.string())
     }
 
     public func write(to json: inout JSONWriter) {
@@ -112,6 +114,7 @@ extension Ledger.Settled: DirectJSON {
             json.member("overrun", overrun)
             json.member("late", late)
             if let call { json.member("call", call) }
+            if let estimates { json.member("estimates", estimates) }
         }
     }
 }

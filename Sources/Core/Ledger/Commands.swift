@@ -9,25 +9,45 @@ extension Ledger {
         public var min: Int64?
         /// A positive amount is refused if the balance, with the positive holds, would end above this.
         public var max: Int64?
+        /// Counts the amount in a ``LimitWindow``, and starts one of so many seconds if none is running.
+        ///
+        /// The amount must be positive, and have a `max`. A ledger gets its first window only while it is empty, and
+        /// from then on refuses every positive amount without one.
+        public var expiresIn: Int64?
+        /// In place of `expiresIn`: the window ends with the current period of the UTC calendar.
+        public var per: LimitWindow.Period?
         /// Why; recorded in the event.
         public var note: String?
         /// Changes of other entities that follow exactly once, if and only if this command takes effect.
         public var also: [Change]?
 
         /// Adds `by`.
-        public init(by: Int64, min: Int64? = nil, max: Int64? = nil, note: String? = nil, also: [Change]? = nil) {
+        public init(
+            by: Int64, min: Int64? = nil, max: Int64? = nil, expiresIn: Int64? = nil, per: LimitWindow.Period? = nil,
+            note: String? = nil, also: [Change]? = nil
+        ) {
             self.by = by
             self.min = min
             self.max = max
+            self.expiresIn = expiresIn
+            self.per = per
             self.note = note
             self.also = also
         }
 
         /// This ledger, and each entity in `also`.
-        public func targets(of id: String) -> [CommandTarget] { Ledger.targets(of: "add", to: id, by: by, also: also) }
+        public func targets(of id: String) -> [CommandTarget] {
+            Ledger.targets(of: "add", to: id, by: by, window: window, also: also)
+        }
+
+        private var window: LimitWindow? { LimitWindow(expiresIn: expiresIn, per: per) }
 
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Figures> {
             var draft = Draft(ledger, in: context)
+            if let failure = draft.objection(to: by, min: min, max: max, window: window) {
+                return Decision.reply(draft.figures).invalid(failure)
+            }
+            try draft.enter(window, by: by)
             try draft.check(by, min: min, max: max)
             try draft.add(by, note: note, also: also ?? [])
             return draft.decision(draft.figures)
@@ -46,6 +66,10 @@ extension Ledger {
         public var min: Int64?
         /// As in ``Ledger/Add``.
         public var max: Int64?
+        /// As in ``Ledger/Add``. A hold that is open at the window's end counts against the next window.
+        public var expiresIn: Int64?
+        /// As in ``Ledger/Add``.
+        public var per: LimitWindow.Period?
         /// After so many seconds the hold counts no more; 300 by default.
         public var releaseIn: Int64?
         /// Why; recorded in the event.
@@ -53,28 +77,41 @@ extension Ledger {
 
         /// Sets `by` aside under the name `hold`.
         public init(
-            hold: String, by: Int64, min: Int64? = nil, max: Int64? = nil, releaseIn: Int64? = nil, note: String? = nil
+            hold: String, by: Int64, min: Int64? = nil, max: Int64? = nil, expiresIn: Int64? = nil,
+            per: LimitWindow.Period? = nil, releaseIn: Int64? = nil, note: String? = nil
         ) {
             self.hold = hold
             self.by = by
             self.min = min
             self.max = max
+            self.expiresIn = expiresIn
+            self.per = per
             self.releaseIn = releaseIn
             self.note = note
         }
 
         /// This ledger.
-        public func targets(of id: String) -> [CommandTarget] { Ledger.targets(of: "reserve", to: id, by: by) }
+        public func targets(of id: String) -> [CommandTarget] {
+            Ledger.targets(of: "reserve", to: id, by: by, window: window)
+        }
+
+        private var window: LimitWindow? { LimitWindow(expiresIn: expiresIn, per: per) }
 
         /// Whether this is another attempt of the call that a settlement has paid, given that both have the same key.
+        /// It is another call if it has other ledgers or signs, or if both attempts have recorded different estimates.
         /// - Returns: nil if the reply or the name of this hold does not identify a call.
         public func isRetry(of settlement: Settled) -> Bool? {
             let own = Hold.callIDs(of: hold, estimate: by)
+            if let paid = settlement.estimates, let mine = Hold.estimates(of: hold), paid != mine { return false }
             return own.isEmpty ? nil : settlement.call.map(own.contains)
         }
 
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Reserved> {
             var draft = Draft(ledger, in: context)
+            if let failure = draft.objection(to: by, min: min, max: max, window: window) {
+                return Decision.reply(Reserved(draft.figures, until: context.now)).invalid(failure)
+            }
+            try draft.enter(window, by: by, isHold: true)
             let until = try draft.reserve(self)
             return draft.decision(Reserved(draft.figures, until: until))
         }
@@ -162,10 +199,18 @@ extension Ledger {
         }
     }
 
-    /// A token must allow the command's own amount, and each change as if the caller made it directly.
-    private static func targets(of command: String, to id: String, by: Int64, also: [Change]? = nil) -> [CommandTarget]
-    {
-        [CommandTarget(kind: kind, id: id, commands: [command], amount: by)]
+    /// A token must allow the command's own amount, and each change as if the caller made it directly. The end of a
+    /// window takes the amount away again, so a window needs both directions.
+    private static func targets(
+        of command: String, to id: String, by: Int64, window: LimitWindow? = nil, also: [Change]? = nil
+    ) -> [CommandTarget] {
+        var own = [CommandTarget(kind: kind, id: id, commands: [command], amount: by)]
+        if window != nil {
+            own.append(
+                CommandTarget(
+                    kind: kind, id: id, commands: [command], amount: -1, member: "a window, whose end subtracts"))
+        }
+        return own
             + (also ?? []).enumerated().map { position, change in
                 let member = "also[\(position)]"
                 return change.kind == .counter
@@ -188,6 +233,7 @@ extension Ledger {
             if let hold {
                 _ = try draft.settle(hold, by: by, note: note, from: from)
             } else {
+                try draft.enter(nil, by: by)
                 try draft.add(by, note: note, from: from)
             }
             return draft.decision(Done())
@@ -203,14 +249,14 @@ extension Ledger {
         func decide(_ ledger: Ledger, in context: Context) -> Decision<Event, Done> {
             var draft = Draft(ledger, in: context)
             // Not the whole refusal: those who may read this ledger need not be allowed the receiver's balance.
-            let overflow = context.refusal(of: Counter.Increment.self).map { _ in "its balance would overflow" }
+            let overflow = context.refusal(of: Counter.Add.self).map { _ in "its balance would overflow" }
             let reason = context.refusal(of: Receive.self)?.cause ?? overflow ?? context.refusalMessage
             draft.recordRefusal(of: change, at: revision, because: reason ?? "no reason is known")
             return draft.decision(Done())
         }
     }
 
-    /// The command of the timer.
+    /// The command of both timers.
     struct Expire: OwnCommand {
         func decide(_ ledger: Ledger, in context: Context) -> Decision<Event, Done> {
             var draft = Draft(ledger, in: context)

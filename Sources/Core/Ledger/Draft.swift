@@ -2,8 +2,8 @@ import HoldfastEntities
 
 /// A decision under way: the ledger as of now, and the events so far.
 ///
-/// It begins by expiring the holds that have run out, so that no command depends on a punctual timer. It never copies
-/// the ledger's holds.
+/// It begins by ending the window and the holds that have run out, so that no command depends on a punctual timer. It
+/// never copies the ledger's holds.
 struct Draft {
     private let ledger: Ledger
     private let context: Context
@@ -12,6 +12,10 @@ struct Draft {
     /// Of the holds that count now.
     private var sums: HoldSums
     private var openCount: Int
+    /// The number of holds whose expiry it records.
+    private var expiredNow = 0
+    /// The end of the window that is running.
+    private var windowEnd: Moment?
     private var timer = TimerChange.none
     private var changes: [Ledger.Change] = []
     private var note: String?
@@ -36,11 +40,17 @@ struct Draft {
         balance = ledger.balance
         sums = ledger.holds.sums
         openCount = ledger.holds.count
+        windowEnd = ledger.window?.until
+        if let end = windowEnd, end <= context.now {
+            events.append(.windowEnded(by: -balance, balance: 0))
+            (balance, windowEnd) = (0, nil)
+        }
         for name in ledger.holds.names(endingBy: context.now) {
             guard let hold = ledger.holds[name] else { continue }
             sums.remove(hold.by)
             openCount -= 1
-            if events.count < Self.expiriesMax {
+            if expiredNow < Self.expiriesMax {
+                expiredNow += 1
                 events.append(.expired(by: 0, balance: balance, hold: name, estimate: hold.by))
             }
             timer = .set(context.now)
@@ -50,6 +60,37 @@ struct Draft {
     var figures: Ledger.Figures { Ledger.Figures(balance: balance, holds: sums) }
 
     // MARK: Steps
+
+    /// Why a command with these members is invalid, whatever the ledger's state; nil if it is valid.
+    func objection(to amount: Int64, min: Int64?, max: Int64?, window: LimitWindow?) -> Failure? {
+        guard window != nil, !context.isFinalized else { return context.idleLimit(by: amount, min: min, max: max) }
+        return Failure(
+            .notFinalized,
+            "the previous release cannot read a ledger's window. Upgrade all nodes, and run `holdfast cluster finalize`"
+        )
+    }
+
+    /// Puts an amount into the window that is running, or starts one. No window's end may wipe what a caller has added
+    /// without one.
+    mutating func enter(_ window: LimitWindow?, by amount: Int64, isHold: Bool = false) throws(Ledger.Refusal) {
+        guard let window else {
+            guard ledger.window != nil else { return }
+            // The settlement of a negative hold would have no limit, and could take the balance below 0.
+            if amount > 0 || isHold { throw refusal(.hasWindow, by: amount) }
+            return try check(amount, min: 0, max: nil)
+        }
+        guard ledger.window != nil || (balance == 0 && ledger.holds.count + ledger.expired.count == 0) else {
+            throw refusal(.notEmpty, by: amount)
+        }
+        startUnlessRunning(window)
+    }
+
+    private mutating func startUnlessRunning(_ window: LimitWindow) {
+        guard windowEnd == nil else { return }
+        let end = window.end(startingAt: context.now)
+        events.append(.windowStarted(by: 0, balance: balance, until: end, expiresIn: window.expiresIn, per: window.per))
+        windowEnd = end
+    }
 
     /// Holds count towards the limit that they move towards, so a pending top-up pays for nothing.
     /// - Parameter attempts: open holds of the same call. They do not count, as only one hold of a call is charged.
@@ -116,6 +157,7 @@ struct Draft {
             throw refusal(.wrongSign, by: amount, hold: name, estimate: hold.by)
         }
         releaseOtherAttempts(than: name)
+        if amount > 0, let window = ledger.window { startUnlessRunning(window) }
         try charge(amount, beside: storedSums(without: name))
         end(hold)
         let isLate = hold.until <= context.now
@@ -128,7 +170,7 @@ struct Draft {
         let overrun = amount.magnitude > hold.by.magnitude ? amount.magnitude - hold.by.magnitude : 0
         return Ledger.Settled(
             figures, overrun: Int64(clamping: overrun), late: isLate,
-            call: Hold.callIDs(of: name, estimate: hold.by).first)
+            call: Hold.callIDs(of: name, estimate: hold.by).first, estimates: Hold.estimates(of: name))
     }
 
     mutating func release(_ name: String) throws(Ledger.Refusal) {
@@ -145,7 +187,6 @@ struct Draft {
     mutating func continueTimer() {
         let through = context.now + (.zero - Ledger.Limit.lateSettlement)
         let forgotten = ledger.expired.names(endingBy: through).count
-        let expiredNow = events.count
         if forgotten > 0 { events.append(.forgotten(by: 0, balance: balance, through: through)) }
         let oldestKept = [ledger.expired.end(at: forgotten), expiredNow > 0 ? ledger.holds.end(at: 0) : nil]
         let tasks = [ledger.holds.end(at: expiredNow)] + oldestKept.map { $0.map(Self.forgettingTime) }
@@ -159,11 +200,14 @@ struct Draft {
         case .cancel: decision = decision.cancel(Self.timerName)
         case .set(let due): decision = decision.after(due - context.now, as: Self.timerName, send: Ledger.Expire())
         }
+        if let windowEnd, windowEnd != ledger.window?.until {
+            decision = decision.after(windowEnd - context.now, as: Ledger.windowTimer, send: Ledger.Expire())
+        }
         let revision = context.revision + UInt64(events.count)
         for change in changes {
             let refused = Ledger.RecordRefusal(change: change, revision: revision)
             if change.kind == .counter {
-                decision = decision.tell(Counter.self, change.id, Counter.Increment(by: change.by), refused: refused)
+                decision = decision.tell(Counter.self, change.id, Counter.Add(by: change.by), refused: refused)
             } else {
                 let receive = Ledger.Receive(by: change.by, hold: change.hold, note: note, from: context.id)
                 decision = decision.tell(Ledger.self, change.id, receive, refused: refused)
@@ -218,6 +262,6 @@ struct Draft {
         let figures = figures
         return Ledger.Refusal(
             reason: reason, balance: figures.balance, held: figures.held, available: figures.available, by: by,
-            min: min, max: max, hold: hold, estimate: estimate)
+            min: min, max: max, hold: hold, estimate: estimate, expiresAt: max == nil ? nil : windowEnd)
     }
 }

@@ -34,6 +34,12 @@ extension Ledger.Event: DirectJSON {
                 try .undelivered(
                     by: by, balance: balance, revision: fields.member("revision").uint64(),
                     change: fields.member("change").value(), reason: fields.member("reason").string())
+            case "windowStarted":
+                try .windowStarted(
+                    by: by, balance: balance, until: moment("until"),
+                    expiresIn: fields.optionalMember("expiresIn")?.int64(),
+                    per: fields.optionalMember("per")?.value(LimitWindow.Period.self))
+            case "windowEnded": .windowEnded(by: by, balance: balance)
             default: throw json.unknownCase()
             }
     }
@@ -64,6 +70,12 @@ extension Ledger.Event: DirectJSON {
                 json.member("change", change)
                 json.member("reason", reason)
             }
+        case .windowStarted(let by, let balance, let until, let expiresIn, let per):
+            json.event("windowStarted", by, balance) { json in
+                json.member("until", until.milliseconds)
+                json.window(expiresIn: expiresIn, per: per)
+            }
+        case .windowEnded(let by, let balance): json.event("windowEnded", by, balance) { _ in }
         }
     }
 }
@@ -86,6 +98,11 @@ extension JSONWriter {
         member("estimate", estimate)
         if let until { member("until", until.milliseconds) }
         if let note { member("note", note) }
+    }
+
+    mutating func window(expiresIn: Int64?, per: LimitWindow.Period?) {
+        if let expiresIn { member("expiresIn", expiresIn) }
+        if let per { member("per", per.rawValue) }
     }
 
     fileprivate mutating func cause(_ note: String?, _ from: String?, _ also: [Ledger.Change]?) {

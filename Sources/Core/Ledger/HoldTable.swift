@@ -24,14 +24,23 @@ struct Hold: Codable, Equatable, Sendable {
     /// The values by which a settlement's reply can identify this attempt's call, the most exact one first. They are
     /// stored under idempotency keys, so their format must not change.
     ///
-    /// The clients end a name with `.FIRST.SHAPE`, where SHAPE is a digest of all the call's ledgers and their signs.
+    /// The clients end a name with `.ESTIMATES.SHAPE`, where SHAPE is a digest of all the call's ledgers and their signs.
     /// Other names have only CALL, and the estimate's sign tells a call from its refund.
     static func callIDs(of name: String, estimate: Int64) -> [String] {
         guard let call = call(of: name) else { return [] }
         let signed = "\(estimate < 0 ? "-" : "+")\(call)"
-        let parts = name.split(separator: ".", omittingEmptySubsequences: false)
-        guard parts.count == 3, parts[2].utf8.count == 16, parts[2].allSatisfy(\.isHexDigit) else { return [signed] }
-        return [String(parts[2]), signed]
+        return digest(at: 2, in: name).map { [$0, signed] } ?? [signed]
+    }
+
+    /// The part ESTIMATES of an attempt's name, a digest of all the call's estimates. Clients before 0.12 record none.
+    static func estimates(of name: String) -> String? { call(of: name) == nil ? nil : digest(at: 1, in: name) }
+
+    private static func digest(at position: Int, in name: String) -> String? {
+        let parts = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        guard parts.count == 3, parts[position].count == 16,
+            parts[position].allSatisfy({ Unicode.Scalar($0).properties.isASCIIHexDigit })
+        else { return nil }
+        return String(Substring(parts[position]))
     }
 }
 

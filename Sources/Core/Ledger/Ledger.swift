@@ -7,7 +7,6 @@ public import HoldfastEntities
 /// try await credit.send(Ledger.Reserve(hold: "call-17", by: -100, min: 0))
 /// try await credit.send(Ledger.Settle(hold: "call-17", by: -37))
 /// ```
-/// Its module has no access to Holdfast's internals, so an application could have written all of it.
 public struct Ledger: Entity, AlwaysStorable, Equatable {
     public static let kind = "ledger"
     public static let commands: Commands<Self> = [
@@ -18,8 +17,11 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
         "balance": Balance.self, "holds": OpenHolds.self, "undelivered": UndeliveredChanges.self,
         "attempts": Attempts.self,
     ]
+    /// A query sees that a window has ended.
+    public static let timersBeforeCommands = [windowTimer]
+    package static let windowTimer = "window"
 
-    /// The sum of all that was added and settled.
+    /// The sum of all that was added and settled, or of that in the current window.
     public private(set) var balance: Int64 = 0
     /// The sum of the open holds, without their signs.
     public private(set) var held: Int64 = 0
@@ -32,6 +34,8 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
     public private(set) var undelivered: [Undelivered] = []
     /// The highest revision among those that have left that list.
     private(set) var unlistedThrough: UInt64?
+    /// The newest window. A ledger that has had one counts only in windows, and its balance is never negative.
+    public private(set) var window: LimitWindow?
 
     /// What can happen to a ledger. Each event has `by`, which it adds to the balance, and the `balance` after it.
     ///
@@ -50,6 +54,9 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
         case forgotten(by: Int64, balance: Int64, through: Moment)
         /// The receiver has refused a change of the event at `revision`.
         case undelivered(by: Int64, balance: Int64, revision: UInt64, change: Change, reason: String)
+        case windowStarted(by: Int64, balance: Int64, until: Moment, expiresIn: Int64?, per: LimitWindow.Period?)
+        /// The balance has returned to 0.
+        case windowEnded(by: Int64, balance: Int64)
     }
 
     /// Zero, without holds.
@@ -77,6 +84,12 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
             if undelivered.count > Limit.undelivered {
                 unlistedThrough = max(unlistedThrough ?? 0, undelivered.removeFirst().revision)
             }
+        case .windowStarted(_, _, let until, let expiresIn, let per):
+            window = LimitWindow(expiresIn: expiresIn, per: per)
+            window?.until = until
+        case .windowEnded(_, let after):
+            balance = after
+            window?.until = nil
         }
         let figures = Figures(balance: balance, holds: holds.sums)
         held = figures.held

@@ -1,6 +1,7 @@
 public import HoldfastEntities
 
 // A query does not know the time. It shows a hold as open until the timer or a command has recorded its expiry.
+// Only the end of a window is recorded before a linearizable query.
 
 extension Ledger {
     /// Replies with the three figures.
@@ -43,7 +44,7 @@ extension Ledger {
 
     /// Replies with up to 1,000 holds named `attempt~CALL~…`, including expired ones, which may still be settled.
     ///
-    /// A client uses it to find the other attempts of a call, so that all of them settle on the same ledger.
+    /// It shows the other attempts of a call, such as those of a process that has crashed.
     public struct Attempts: Query, Hashable {
         /// Selects the holds whose names begin with this string, such as `attempt~CALL~`.
         public var prefix: String?

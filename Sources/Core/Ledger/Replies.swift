@@ -43,19 +43,22 @@ extension Ledger {
         public let late: Bool
         /// Identifies the call that was paid, if the hold is named `attempt~CALL~…`; see ``Ledger/Reserve/isRetry(of:)``.
         public let call: String?
+        /// A digest of that call's estimates, if the hold's name has one.
+        public let estimates: String?
 
-        init(_ figures: Figures, overrun: Int64, late: Bool, call: String?) {
+        init(_ figures: Figures, overrun: Int64, late: Bool, call: String?, estimates: String?) {
             balance = figures.balance
             held = figures.held
             available = figures.available
             self.overrun = overrun
             self.late = late
             self.call = call
+            self.estimates = estimates
         }
     }
 
     /// Why a ledger refuses a command; nothing was changed.
-    public struct Refusal: Error, Codable, Hashable, CustomStringConvertible {
+    public struct Refusal: ExpiringRefusal, Hashable, CustomStringConvertible {
         /// The cause of a refusal, for programs.
         public enum Reason: String, Codable, Hashable, Sendable {
             /// The amount would cross `min` or `max`, or is above the estimate in a strict settlement.
@@ -71,6 +74,10 @@ extension Ledger {
             case tooManyHolds = "too-many-holds"
             /// A figure would leave the range of 64-bit integers.
             case overflow
+            /// The ledger counts in windows, and the command has none, or would reserve a negative amount.
+            case hasWindow = "has-window"
+            /// The command has the ledger's first window, whose end would wipe its balance or concern its holds.
+            case notEmpty = "not-empty"
         }
 
         /// The cause.
@@ -83,6 +90,8 @@ extension Ledger {
         public let hold: String?
         /// That hold's amount.
         public let estimate: Int64?
+        /// When the window ends, if the amount would cross `max`. No other refusal passes with time.
+        public var expiresAt: Moment? { didSet { if max == nil { expiresAt = nil } } }
 
         public var description: String { "\(cause). The balance stays \(balance), with \(held) held" }
 
@@ -100,6 +109,12 @@ extension Ledger {
             case .tooManyHolds:
                 "the ledger has \(Limit.openHolds) open holds, or \(Limit.keptHolds) with those that ran out within a day; settle or release some"
             case .overflow: "with \(amount) and the open holds, a figure would not be a 64-bit integer"
+            case .hasWindow:
+                "the balance returns to 0 at the end of each window, which would wipe \(amount). Keep credits in another "
+                    + "ledger. To count against the limit, send a positive amount with `max`, and `per` or `expiresIn`"
+            case .notEmpty:
+                "a ledger gets its first window only at a balance of 0 without holds, as the window's end would wipe "
+                    + "what it has. Use a new ID for the limit"
             }
         }
     }

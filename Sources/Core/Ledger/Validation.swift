@@ -10,12 +10,15 @@ extension Ledger.Add {
     init(_ values: some CommandFields) throws {
         let by = try values.decode(Int64.self, forKey: .by)
         let (min, max) = try values.limits()
-        self.init(by: by, min: min, max: max, note: try values.note(), also: try values.changes())
+        let window = try values.window(by: by, max: max)
+        self.init(
+            by: by, min: min, max: max, expiresIn: window?.expiresIn, per: window?.per, note: try values.note(),
+            also: try values.changes())
     }
 }
 
 extension Ledger.Reserve {
-    /// Refuses values beyond ``Ledger/Limit``, a `min` above `max`, an estimate of 0, and one that moves away from its only limit.
+    /// Refuses values beyond ``Ledger/Limit``, a `min` above `max`, and an estimate of 0.
     public init(from decoder: any Decoder) throws { try self.init(decoder.container(keyedBy: Member.self)) }
 
     init(_ values: some CommandFields) throws {
@@ -23,15 +26,15 @@ extension Ledger.Reserve {
         let by = try values.decode(Int64.self, forKey: .by)
         guard by != 0 else { throw values.invalid(.by, "must not be 0, as its sign says which way the hold goes") }
         let (min, max) = try values.limits()
-        // Most likely a forgotten sign, which would give credits away.
-        if by > 0, min != nil, max == nil { throw values.invalid(.by, "is positive, so `min` would have no effect") }
-        if by < 0, max != nil, min == nil { throw values.invalid(.by, "is negative, so `max` would have no effect") }
+        let window = try values.window(by: by, max: max)
         let releaseIn = try values.decodeIfPresent(Int64.self, forKey: .releaseIn)
         if let releaseIn, !Ledger.Limit.releaseIn.contains(releaseIn) {
             throw values.invalid(
                 .releaseIn, "must be 1 to \(Ledger.Limit.releaseIn.upperBound) seconds, not \(releaseIn)")
         }
-        self.init(hold: hold, by: by, min: min, max: max, releaseIn: releaseIn, note: try values.note())
+        self.init(
+            hold: hold, by: by, min: min, max: max, expiresIn: window?.expiresIn, per: window?.per,
+            releaseIn: releaseIn, note: try values.note())
     }
 }
 
@@ -79,6 +82,21 @@ extension CommandFields {
         let max = try decodeIfPresent(Int64.self, forKey: .max)
         if let min, let max, min > max { throw invalid(.min, "\(min) is above `max`, \(max)") }
         return (min, max)
+    }
+
+    /// Only a limit has a window, so that nobody takes it for credits that expire.
+    fileprivate func window(by amount: Int64, max: Int64?) throws -> LimitWindow? {
+        let window = try LimitWindow(
+            expiresIn: decodeIfPresent(Int64.self, forKey: .expiresIn),
+            per: decodeIfPresent(LimitWindow.Period.self, forKey: .per))
+        guard let window else { return nil }
+        if let flaw = window.flaw { throw invalid(.expiresIn, flaw) }
+        guard amount > 0, max != nil else {
+            throw invalid(
+                window.per == nil ? .expiresIn : .per,
+                "needs a positive amount and a `max`, because the balance returns to 0 at the end of a window")
+        }
+        return window
     }
 
     fileprivate func hold() throws -> String {

@@ -13,6 +13,8 @@ public enum FormatVersion {
 
     /// Shards keep generated idempotency keys apart from chosen ones, which needs journal schema 11.
     package static var separateKeys: UInt32 { 10 }
+    /// Ledgers have events for windows, and a response says when its entity's window ends.
+    package static var windows: UInt32 { 10 }
 
     /// The releases whose newest wire version this is, for messages.
     package static func releases(withVersion version: UInt16) -> String {

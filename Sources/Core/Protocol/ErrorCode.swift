@@ -157,6 +157,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("no-space", nil, [74, 69], "The disk is full. Free some space."),
         ErrorCode("not-a-database", nil, [74], "The file is not a Holdfast journal."),
         ErrorCode("not-empty", 409, [65], "The node cannot be removed yet, because it still stores replicas."),
+        ErrorCode(
+            "not-finalized", 409, [65],
+            "The command needs the newest format. Upgrade all nodes, and run `cluster finalize`."),
         ErrorCode("not-found", 404, [66], "The requested resource does not exist."),
         ErrorCode("not-founded", 503, [69], "The cluster does not exist yet."),
         ErrorCode(

@@ -119,10 +119,32 @@ extension Response {
     /// `Receipt.isReplayed`.
     public var isReplayed: Bool {
         switch self {
-        case .committed(let committed): committed.replay.isSet
-        case .refused(let refused): refused.replay.isSet
-        case .failed(let failure): failure.replay.isSet
+        case .committed(let committed): committed.marks.isReplayed
+        case .refused(let refused): refused.marks.isReplayed
+        case .failed(let failure): failure.marks.isReplayed
         case .answered, .document: false
+        }
+    }
+
+    /// As `ResponseMarks.expiresIn`. A refusal has its own time instead; see `ExpiringRefusal`.
+    package var expiresIn: UInt32 {
+        switch self {
+        case .committed(let committed): committed.marks.expiresIn
+        case .answered(let answered): answered.marks.expiresIn
+        case .refused, .failed, .document: 0
+        }
+    }
+
+    /// The same with another `expiresIn`.
+    package func expiring(in seconds: UInt32) -> Response {
+        switch self {
+        case .committed(var committed):
+            committed.marks.expiresIn = seconds
+            return .committed(committed)
+        case .answered(var answered):
+            answered.marks.expiresIn = seconds
+            return .answered(answered)
+        case .refused, .failed, .document: return self
         }
     }
 
@@ -137,13 +159,13 @@ extension Response {
     package func replayed(_ isReplayed: Bool) -> Response {
         switch self {
         case .committed(var committed):
-            committed.replay.isSet = isReplayed
+            committed.marks.isReplayed = isReplayed
             return .committed(committed)
         case .refused(var refused):
-            refused.replay.isSet = isReplayed
+            refused.marks.isReplayed = isReplayed
             return .refused(refused)
         case .failed(var failure):
-            failure.replay.isSet = isReplayed
+            failure.marks.isReplayed = isReplayed
             return .failed(failure)
         case .answered, .document: return self
         }
@@ -158,7 +180,7 @@ public struct Committed: Hashable, Sendable {
     public var revision: UInt64
     /// The command's reply as JSON.
     public var reply: [UInt8]
-    fileprivate var replay = ReplayFlag()
+    package var marks = ResponseMarks()
 
     public init(group: GroupID, shard: UInt32, index: LogIndex, term: Term, revision: UInt64, reply: [UInt8]) {
         self.group = group
@@ -180,6 +202,7 @@ public struct Answered: Hashable, Sendable {
     /// The answer as JSON.
     public var value: [UInt8]
     package var stateVersion = StateVersion()
+    fileprivate var marks = ResponseMarks()
 
     public init(group: GroupID, shard: UInt32, index: LogIndex, term: Term, revision: UInt64, value: [UInt8]) {
         self.group = group
@@ -205,7 +228,7 @@ public struct Refused: Hashable, Sendable {
     public var json: [UInt8]
     /// The refusal for a person.
     public var message: String
-    fileprivate var replay = ReplayFlag()
+    fileprivate var marks = ResponseMarks()
 
     public init(json: [UInt8], message: String) {
         self.json = json
@@ -230,7 +253,7 @@ public struct RequestFailure: Error, Hashable, Sendable {
     public var sessionEpoch: Int64?
     /// Whether the shard has been unable to commit for a while; sent only between nodes.
     package var cannotCommit = false
-    fileprivate var replay = ReplayFlag()
+    fileprivate var marks = ResponseMarks()
 
     public init(_ outcome: Outcome, _ failure: Failure) {
         self.outcome = outcome

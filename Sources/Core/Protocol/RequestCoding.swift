@@ -48,6 +48,8 @@ private enum ResponseTag {
     static let cannotCommit: UInt8 = 8
     /// Precedes another response.
     static let replayed: UInt8 = 32
+    /// Precedes another response, after `replayed`. From version 10 on.
+    static let expiring: UInt8 = 33
 }
 
 /// The encoding of requests and responses; see `docs/reference/wire-protocol.md`.
@@ -138,6 +140,10 @@ extension ByteWriter {
 
     public mutating func write(_ response: Response) {
         if response.isReplayed { write(ResponseTag.replayed) }
+        if response.expiresIn > 0 {
+            write(ResponseTag.expiring)
+            write(response.expiresIn)
+        }
         switch response {
         case .committed(let committed):
             write(ResponseTag.committed)
@@ -307,7 +313,14 @@ extension ByteReader {
     public mutating func readResponse() throws(MalformedBytes) -> Response {
         let tag = try read(UInt8.self)
         return tag == ResponseTag.replayed
-            ? try readResponse(tag: try read()).replayed(true) : try readResponse(tag: tag)
+            ? try readExpiringResponse(tag: try read()).replayed(true) : try readExpiringResponse(tag: tag)
+    }
+
+    @inline(__always)
+    private mutating func readExpiringResponse(tag: UInt8) throws(MalformedBytes) -> Response {
+        guard tag == ResponseTag.expiring else { return try readResponse(tag: tag) }
+        let seconds = try read(UInt32.self)
+        return try readResponse(tag: try read()).expiring(in: seconds)
     }
 
     private mutating func readResponse(tag: UInt8) throws(MalformedBytes) -> Response {

@@ -114,7 +114,7 @@ extension ShardMachine {
         revision: UInt64, salt: UniqueID, _ trial: Trial
     ) throws(Failure) -> Submission {
         var context = context(of: command, revision: revision, salt: salt)
-        if hasTimers { context.expiry = nextExpiry(of: command.entity)?.due }
+        context.expiry = expiry(of: command.entity)
         let decided: Decided
         if let expected = command.expectedRevision, expected != revision {
             decided = .unchanged(.mismatch(expected: expected, revision: revision), [])
@@ -183,6 +183,8 @@ extension ShardMachine {
             entity: command.entity, revision: revision, now: Moment(clock.time), caller: command.caller,
             request: command.request, salt: salt, span: command.traceparent)
         context.hasUncheckedTargets = command.hasUncheckedTargets
+        context.isFinalized = isFinalized
+        context.isWork = command.work != nil || command.request?.isFromShard == true
         if let id = command.work {
             context.isOwn = true
             context.answer = schedule?.answers[id]

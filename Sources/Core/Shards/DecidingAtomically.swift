@@ -176,7 +176,7 @@ extension ShardMachine {
 
     private mutating func decision(of step: Step) throws(Failure) -> UnappliedDecision {
         var context = context(of: step.command, revision: step.revision, salt: step.salt)
-        if hasTimers { context.expiry = nextExpiry(of: step.command.entity)?.due }
+        context.expiry = expiry(of: step.command.entity)
         do throws(Failure) {
             return try step.value.decision(of: step.command.name, payload: step.command.payload, in: context)
         } catch {

@@ -53,6 +53,8 @@ public struct ShardMachine: Sendable {
     package var messageSteps: [MessageStep]?
     /// Actions to record that concern no entity.
     var notes: [Action] = []
+    /// As `Context.isFinalized`. The engine sets it before a decision.
+    package var isFinalized = false
     var clock: ShardClock
     /// The time of the newest entry applied or proposed.
     package var time: WallTime { clock.now }

@@ -252,7 +252,7 @@ extension CommandResponse {
             var receipt = Receipt(
                 reply: committed.reply, shard: ShardID(kind: kind, number: Int(committed.shard)),
                 index: committed.index, term: committed.term, revision: committed.revision)
-            receipt.isReplayed = response.isReplayed
+            receipt.marks = committed.marks
             self = .replied(receipt)
         case .answered(let answered):
             self = .replied(

@@ -42,6 +42,7 @@ final class ShardClocks: Sendable {
 
     /// Nil if the shard's leader does not respond.
     func duration(until end: Moment, for entity: [UInt8], of kind: String, timeout: Duration) async -> Duration? {
+        if let known = knownDuration(until: end, for: entity, of: kind) { return known }
         guard let sharding = await sharding(of: kind, timeout: timeout) else { return nil }
         let shard = sharding.shard(of: entity)
         let question = ShardQuestion(kind: kind, shard: UInt32(shard), .read(.status))

@@ -97,10 +97,15 @@ struct LoadTarget: Sendable {
         let direct = C.self as? any (DirectJSON & Sendable).Type
         check = { payload in
             if direct?.recognize(payload) != nil { return }
-            _ = try JSON.decode(C.self, from: payload, isWhole: !C.ignoresUnknownMembers)
+            let command = try JSON.decode(C.self, from: payload, isWhole: !C.ignoresUnknownMembers)
+            // The built-in kinds find a limit that cannot apply only when they decide, but whatever the state.
+            guard E.self == Counter.self || E.self == Ledger.self else { return }
+            if let problem = (try? command.decide(E(), in: Context(id: "")))?.problem { throw problem }
         }
         let schema = Schema.of(C.self)
-        guard let members = schema["properties"]?.object?.members else { return }
+        guard var members = schema["properties"]?.object?.members else { return }
+        // The lines of such a load are sent in any order, so they can have no limits.
+        if isIncrement, E.self == Counter.self { members.removeAll { $0.key != "by" } }
         let required = schema["required"]?.array ?? []
         knowsMembers = true
         columns = members.map {

@@ -90,7 +90,7 @@ import HoldfastShards
         let cluster = try await Cluster.connect(to: [address])
         let counters = try await cluster.entities(Counter.self)
         for number in stride(from: 0, to: keys, by: keys / 100 + 1) {
-            do throws(CommandError<Counter.Overflow>) {
+            do throws(CommandError<Counter.OutOfRange>) {
                 try await counters[entity(number)].send(Counter.Increment(by: 1), requestID: key(number))
             } catch {
                 // `fill` records another command.

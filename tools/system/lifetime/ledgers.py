@@ -69,11 +69,12 @@ def charge_on_the_command_line(life: Life, dice: random.Random) -> None:
 
     def run(command: str, body: dict[str, Any]) -> None:
         words = [*([body["hold"]] if "hold" in body else []), *(["--by", body["by"]] if "by" in body else [])]
-        sent = customers.begin(ledger, command.split()[1], body, customers.new_key())
+        sent = customers.begin(ledger, command.split()[1].replace("increment", "add"), body, customers.new_key())
         customers.conclude(sent, Answer(200, cluster.look(command, ledger.id, *words, "--request-id", sent.key).json))
 
     cost = dice.randint(1, 9)
-    run("ledger add", {"by": 10})
+    run("ledger add", {"by": 9})
+    run("ledger increment", {"by": 1})
     for hold in "ab":
         run("ledger reserve", {"hold": hold, "by": -5})
     run("ledger settle", {"hold": "a", "by": -cost})
@@ -81,6 +82,9 @@ def charge_on_the_command_line(life: Life, dice: random.Random) -> None:
     run("ledger release", {"hold": "b"})
     figures = cluster.look("ledger balance", ledger.id).json
     statement = cluster.look("ledger statement", ledger.id).lines
+    lines = cluster.look("ledger list", "--prefix", ledger.id).lines + cluster.look("ledger history", ledger.id).lines[-1:]
+    balances = {line["balance"] for line in lines}
+    life.judge.expect("ledgers", balances == {10 - cost}, f"{ledger} has paid {cost}, and is listed as {lines}")
     # Retention may have taken the events.
     found = (holds, figures["available"], statement[-1]["data"]["balance"] if statement else 10 - cost)
     life.judge.expect("ledgers", found == (["b"], 10 - cost, 10 - cost), f"{ledger} has paid {cost}, and shows {found}")

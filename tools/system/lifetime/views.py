@@ -36,7 +36,8 @@ _QUERIES = {
     "ledger changes": ("entity, revision, amount", "FROM local_ledger_history"),
     "amounts": (
         "entity, revision, json_extract(data, '$.by'), kind",
-        "FROM events WHERE kind IN ('counter', 'ledger') AND type IN ('incremented', 'added', 'settled')",
+        "FROM events WHERE kind IN ('counter', 'ledger')"
+        " AND type IN ('incremented', 'added', 'settled', 'windowEnded')",
     ),
     "unbalanced": ("shard, request_id, first", f"FROM ({_UNBALANCED_TRANSFERS})"),
     "erased": (f"{_SHARD}, log_index", f"{_IN_JOURNAL} WHERE type = 2 AND typeof(events) = 'blob'"),

@@ -23,8 +23,8 @@ struct HistoryCheck<E: Entity>: Sendable {
 
     private func isEarlier(_ version: UInt32) -> Bool { hasEarlierCode && version < E.version }
 
-    /// Without what the shard adds from its timers.
-    private func asDecided(refusal json: [UInt8], of command: String) -> [UInt8] {
+    /// Without its expiry, which the shard takes from its timers.
+    private func timeless(refusal json: [UInt8], of command: String) -> [UInt8] {
         guard var refusal = E.command(named: command)?.expiringRefusal(from: json) else { return json }
         refusal.expiresAt = nil
         return (try? JSON.encode(refusal)) ?? json
@@ -86,9 +86,10 @@ struct HistoryCheck<E: Entity>: Sendable {
             let context = Context(
                 entity: record.entity, revision: record.firstRevision - 1, now: Moment(record.recordedAt),
                 caller: record.caller, request: record.request, salt: record.details?.salt ?? .zero)
-            let decided = try coding.decide(encoded: seen.message, on: state, in: context)
+            var decided = try coding.decide(encoded: seen.message, on: state, in: context)
             var recorded = decision
-            if recorded.isRefusal { recorded.answer = asDecided(refusal: recorded.answer, of: seen.message.name) }
+            if decided.isRefusal { decided.answer = timeless(refusal: decided.answer, of: seen.message.name) }
+            if recorded.isRefusal { recorded.answer = timeless(refusal: recorded.answer, of: seen.message.name) }
             if decided != recorded {
                 history.findings.append(
                     "\(seen.summary) is recorded as \(decision); on \(text(try coding.encode(state))) it decides \(decided)"
@@ -171,7 +172,7 @@ struct HistoryCheck<E: Entity>: Sendable {
                 continue
             }
             let decision = try coding.decide(encoded: seen.message, on: state, in: context)
-            if decision.isRefusal, decision.answer == asDecided(refusal: json, of: seen.message.name) {
+            if decision.isRefusal, decision.answer == timeless(refusal: json, of: seen.message.name) {
                 history.explain(position)
                 continue
             }

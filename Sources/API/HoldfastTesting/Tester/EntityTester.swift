@@ -130,7 +130,7 @@ public final class EntityTester<E: Entity> {
         }
         let decision = try arrived.decide(state, in: context)
         if let problem = decision.problem {
-            throw EntityFlaw(.coding, "\(command) asks for an invalid message, timer or effect: \(problem.message)")
+            throw EntityFlaw(.coding, "\(command) is invalid, because \(problem.message)")
         }
         try apply(decided.events)
         record(decision.actions)

@@ -82,6 +82,7 @@ extension Engine {
     func admit(_ pending: consuming OpenRequest) {
         pending.origin.bytes = pending.request.payloadBytes
         pending.origin.mayChange = pending.request.mayChange
+        pending.origin.isAtomic = pending.request.isAtomic
         guard
             admission.enter(
                 bytes: pending.origin.bytes, countMax: settings.pendingRequestsMax, bytesMax: settings.pendingBytesMax)
@@ -182,6 +183,7 @@ struct Origin: Hashable {
     var bytes = 0
     /// As `Request.mayChange`; false for the engine's own requests.
     var mayChange = false
+    var isAtomic = false
     /// Another node has a copy of the command that may still take effect, so the answer must not claim that nothing
     /// happened.
     var isDoubtful = false

@@ -106,6 +106,9 @@ extension Engine {
         guard bytes <= ByteReader.fieldBytesMax else {
             return respond(to: origin, .failed(.answerTooLarge(bytes, of: response)))
         }
+        if response.expiresIn > 0, !readsExpiry(origin.caller) {
+            return respond(to: origin, response.withoutExpiry(isAtomic: origin.isAtomic))
+        }
         if case .failed(let failure) = response {
             guard !origin.isDoubtful || !failure.saysNothingHappened else {
                 return respond(to: origin, .failed(.lostForwarded))
@@ -128,6 +131,14 @@ extension Engine {
             outputs.localResponses.append(EngineOutputs.LocalResponse(token: token, response: response))
         }
         admission.leave(bytes: origin.bytes)
+    }
+
+    private func readsExpiry(_ caller: Origin.Caller) -> Bool {
+        switch caller {
+        case .client(let client, _): clients.version(of: client) >= FormatVersion.windows
+        case .peer(let peer, _): peers.wireVersion(of: peer) >= FormatVersion.windows
+        default: true
+        }
     }
 
     private func count(_ failure: RequestFailure) {

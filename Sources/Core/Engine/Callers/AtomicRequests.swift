@@ -135,7 +135,10 @@ extension Engine {
         let refused = replies.first(where: \.reply.outcome.isRefusal)
         let result =
             refused.map { refusal($0.reply.outcome, at: $0.position, of: request) }
-            ?? .succeeded(replies.map { replica.committed($0.reply) })
+            ?? .succeeded(
+                replies.map {
+                    replica.committed($0.reply).expiring(in: expiresIn(request.parts[$0.position].entity, replica))
+                })
         let response = result.encoded.replayed(isReplayed)
         if isReplayed { replica.tally.counts.repeated += UInt64(replies.count) }
         // A run commits as a whole, so any of its entries stands for all.

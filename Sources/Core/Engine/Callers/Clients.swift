@@ -13,23 +13,26 @@ public struct ClientID: RawRepresentable, Hashable, Sendable {
 struct Clients {
     /// The names in their certificates.
     private var names: [ClientID: String] = [:]
-    private var connected: Set<ClientID> = []
+    /// The protocol version of each connection.
+    private var versions: [ClientID: UInt16] = [:]
     /// In the order of each client's first answer.
     private var waiting: [(client: ClientID, answers: ClientAnswers)] = []
     private var positions: [ClientID: Int] = [:]
 
-    mutating func connected(_ client: ClientID, name: String?) {
+    mutating func connected(_ client: ClientID, name: String?, version: UInt16) {
         names[client] = name
-        connected.insert(client)
+        versions[client] = version
     }
 
     mutating func disconnected(_ client: ClientID) {
         names[client] = nil
-        connected.remove(client)
+        versions[client] = nil
         if let position = positions[client] { waiting[position].answers = ClientAnswers() }
     }
 
-    func isConnected(_ client: ClientID) -> Bool { connected.contains(client) }
+    func isConnected(_ client: ClientID) -> Bool { versions[client] != nil }
+
+    func version(of client: ClientID) -> UInt16 { versions[client] ?? 0 }
 
     func name(of client: ClientID) -> String? { names[client] }
 
@@ -146,8 +149,14 @@ extension Engine {
         }
     }
 
-    /// - Parameter name: the name in its certificate; nil without one.
-    public func clientConnected(_ client: ClientID, name: String? = nil) { clients.connected(client, name: name) }
+    /// - Parameters:
+    ///   - name: the name in its certificate; nil without one.
+    ///   - version: the highest protocol version that it speaks.
+    package func clientConnected(
+        _ client: ClientID, name: String? = nil, version: UInt16 = UInt16(FormatVersion.newest)
+    ) {
+        clients.connected(client, name: name, version: version)
+    }
 
     /// A client is gone. Its proposed commands go on without an answer.
     public func clientDisconnected(_ client: ClientID) {

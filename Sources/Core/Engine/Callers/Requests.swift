@@ -79,6 +79,7 @@ extension Engine {
         if crashGuard.hasRequestsOnTrial, waitBehindTrial(pending, in: replica) { return }
         switch pending.request {
         case .command(let command):
+            if !replica.shard.isFinalized { replica.shard.isFinalized = formatFloor >= FormatVersion.windows }
             if command.isAtomic { return submitAtomic(pending, to: replica) }
             decide(command, pending, replica)
         case .query(let query):
@@ -119,7 +120,7 @@ extension Engine {
             case .appended(let index, let term):
                 replica.shard.proposed(record, at: index, term: term)
                 if !erasures.isEmpty { noteForErasures(index, of: command.entity, in: replica) }
-                replica.callers.wait(forEntry: index, term, pending)
+                replica.callers.wait(forEntry: index, term, pending, expiresIn: expiresIn(command.entity, replica))
                 if let spans, let commit = spans.startUntilAnswer("commit", of: pending) {
                     disk.after.spans.append(spans.start("flush", commit))
                 }
@@ -137,12 +138,13 @@ extension Engine {
             respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .done(let stored):
             replica.tally.counts.repeated += 1
-            respond(to: pending.origin, replica.committed(stored).replayed(pending.request.hasKey))
+            let response = replica.committed(stored).expiring(in: expiresIn(command.entity, replica))
+            respond(to: pending.origin, response.replayed(pending.request.hasKey))
         case .attach(let index):
             if settings.broken.contains(.refuseLoggedRetry), let failure = refusal(of: pending, by: replica) {
                 return respond(to: pending.origin, .failed(failure))
             }
-            replica.callers.attach(pending, to: index, replica.raft.term)
+            replica.callers.attach(pending, to: index, replica.raft.term, expiresIn: expiresIn(command.entity, replica))
         case .needs(let load): park(pending, load, replica)
         case .mustBeTried: test(pending, Execution(command), in: replica)
         case .reject(let failure):
@@ -151,6 +153,14 @@ extension Engine {
             if failure.code == .keysFull { makeRoom(in: replica) }
             reject(pending, RequestFailure(rejection: failure, by: replica.shard))
         }
+    }
+
+    /// The entity's `ResponseMarks.expiresIn` in real time, on the shard's leader.
+    @inline(__always)
+    func expiresIn(_ entity: [UInt8], _ replica: ShardReplica) -> UInt32 {
+        guard let due = replica.shard.expiry(of: entity) else { return 0 }
+        let reading = ShardTime(shard: Moment(replica.shard.decisionTime(at: now, wall: time)), clocks: Moment(time))
+        return UInt32(clamping: max(1, reading.duration(until: due).secondsRoundedUp))
     }
 
     /// Appends an entry that concerns the whole shard; nil if that is not possible now.
@@ -192,7 +202,9 @@ extension Engine {
             let response = replica.answered(answer.json, answer.revision)
                 .withStateVersion(query.name.isEmpty ? replica.shard.runtime.version : nil)
             if isLocal { return respond(to: pending.origin, response) }
-            respondOnceConfirmed(response, after: after, for: pending, in: replica)
+            let seconds = expiresIn(query.entity, replica)
+            respondOnceConfirmed(
+                seconds == 0 ? response : response.expiring(in: seconds), after: after, for: pending, in: replica)
         case .needs(let load): park(pending, load, replica)
         case .reject(let failure):
             replica.tally.counts.rejected += 1

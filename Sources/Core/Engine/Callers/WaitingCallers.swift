@@ -34,21 +34,24 @@ struct WaitingCallers {
 
     // MARK: For a commit
 
-    mutating func wait(forEntry index: LogIndex, _ term: Term, _ pending: borrowing OpenRequest) {
-        entries.append(Waiter(index: index, term: term, origin: pending.origin, arrived: pending.arrived))
+    mutating func wait(forEntry index: LogIndex, _ term: Term, _ pending: borrowing OpenRequest, expiresIn: UInt32 = 0)
+    {
+        entries.append(
+            Waiter(index: index, term: term, origin: pending.origin, arrived: pending.arrived, expiresIn: expiresIn))
     }
 
     /// A retry of a command that is in the log and not yet committed: it waits for the original's answer.
     ///
     /// - Complexity: O(log n), as a slow shard has thousands of callers that retry.
-    mutating func attach(_ pending: borrowing OpenRequest, to index: LogIndex, _ term: Term) {
+    mutating func attach(_ pending: borrowing OpenRequest, to index: LogIndex, _ term: Term, expiresIn: UInt32 = 0) {
         var position = 0
         var end = entries.count
         while position < end {
             let middle = (position + end) / 2
             if entries[middle].index <= index { position = middle + 1 } else { end = middle }
         }
-        var waiter = Waiter(index: index, term: term, origin: pending.origin, arrived: pending.arrived)
+        var waiter = Waiter(
+            index: index, term: term, origin: pending.origin, arrived: pending.arrived, expiresIn: expiresIn)
         waiter.isReplay = pending.request.hasKey
         entries.insert(waiter, at: position)
     }
@@ -219,6 +222,8 @@ struct Waiter {
     var term: Term
     var origin: Origin
     var arrived: Instant
+    /// For the response. It is as of the decision, so a caller who waits that long is never early.
+    var expiresIn: UInt32 = 0
     /// Whether the entry belongs to an earlier request with the same idempotency key.
     var isReplay = false
 }

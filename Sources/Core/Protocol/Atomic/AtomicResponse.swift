@@ -17,7 +17,8 @@ package enum AtomicResponse: Hashable, Sendable {
         switch self {
         case .succeeded(let responses):
             for response in responses { writer.write(response) }
-            switch responses.last {
+            // The whole has an expiry if any part has one, so that `withoutExpiry` need not look into other responses.
+            switch responses.last?.expiring(in: responses.lazy.map(\.expiresIn).max() ?? 0) {
             case .committed(var last)?:
                 last.reply = writer.bytes
                 return .committed(last)
@@ -54,6 +55,17 @@ package enum AtomicResponse: Hashable, Sendable {
 
     fileprivate static let unreadable = RequestFailure(
         .unknown, .unreadableReply, "the response to the atomic request cannot be read; it may have taken effect")
+}
+
+extension Response {
+    /// The same for a node or a client whose protocol version has no `expiresIn`.
+    package func withoutExpiry(isAtomic: Bool) -> Response {
+        guard isAtomic, case .committed(let whole) = self else { return expiring(in: 0) }
+        var reader = ByteReader(whole.reply)
+        var parts: [Response] = []
+        while !reader.isAtEnd, let part = try? reader.readResponse() { parts.append(part.expiring(in: 0)) }
+        return AtomicResponse.succeeded(parts).encoded.replayed(isReplayed)
+    }
 }
 
 extension AtomicRequest {

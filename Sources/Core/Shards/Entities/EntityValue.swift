@@ -338,11 +338,11 @@ final class TypedKind<E: Entity>: Sendable {
         // Not inlined, as every command would then look up the metadata of the tuple.
         @inline(never) @Sendable
         func refuse(_ command: C, with error: C.Refusal, in context: Context) throws(Failure) -> UnappliedDecision {
-            let (refusal, advice) = expires ? C.refusal(error, expiringAt: context.expiry) : (error, nil)
+            let (refusal, actions) = expires ? C.expiring(error, in: context) : (error, [])
             let outcome = CommandResult(
                 json: try write(refusal, refusals, as: "the refusal of \(name)"),
-                refusalMessage: String(describing: refusal) + (advice.map { ". \($0)" } ?? ""))
-            return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, [])
+                refusalMessage: String(describing: refusal))
+            return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, actions)
         }
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
             let command = try read(
@@ -362,7 +362,7 @@ final class TypedKind<E: Entity>: Sendable {
                 // For a shard's own work, `.malformed` would mean that `decide` has not seen the command.
                 throw Failure(
                     context.isWork && problem.code == .malformed ? .unstorable : problem.code,
-                    "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
+                    "\(name) has changed nothing, because \(problem.message)")
             }
             let reply = try write(decision.reply, replies, as: "the reply of \(name)")
             let count = decision.events.count
@@ -380,11 +380,6 @@ final class TypedKind<E: Entity>: Sendable {
             return try write(query.answer(entity), replies, as: "the reply of \(name)")
         }
     }
-}
-
-extension Context {
-    /// Whether the command is a message, timer or follow-up, and not a client's.
-    fileprivate var isWork: Bool { isOwn || request?.isFromShard == true }
 }
 
 /// As `Decided`, before the events are applied.
@@ -412,7 +407,6 @@ private func read<Message>(
     do throws(JSONError) {
         return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: isWhole)
     } catch {
-        if let failure = error.cause as? Failure, failure.code == .unknownMember { throw failure }
         if error.code == .unknownMember { throw unknownMember(error.path, of: Message.self, named: name, payload) }
         // With `.malformed`, a message waits for another version. One that the command's own code rejects would wait
         // forever, so it gets the code that the shard records as a refusal.
@@ -429,62 +423,30 @@ private func unknownMember(_ path: String, of type: (some Decodable).Type, named
     return Failure(
         .unknownMember,
         "\(name) has no member “\(path)”, and nothing happened.\(list) Check the name; if it belongs to a newer "
-            + "program, send the command again once that serves the entity")
+            + "program, send it again once that serves the entity")
 }
 
 /// Decodes a query. After a `?`, its members are texts from a URL; each is converted to its member's type.
 private func ask<Message>(
     _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8]
 ) throws(Failure) -> Message {
-    guard payload.first != UInt8(ascii: "?") else { return try askLeniently(coder, named: name, from: payload) }
-    do throws(JSONError) { return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: true) } catch {
-        return try askLeniently(coder, named: name, from: payload)
-    }
-}
-
-/// Handles URLs, unknown fields and errors. It is separate because its captured variable costs an allocation.
-@inline(never)
-private func askLeniently<Message>(
-    _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8]
-) throws(Failure) -> Message {
-    var withUnknownMembers: [UInt8]?
-    func decode(_ json: [UInt8]) throws(JSONError) -> Message {
-        do throws(JSONError) { return try coder.decode(json, isWhole: true) } catch {
-            guard error.code == .unknownMember else { throw error }
-            withUnknownMembers = json
-            return try coder.decode(json)
-        }
-    }
-    let query: Message
     do throws(JSONError) {
         if payload.first == UInt8(ascii: "?") {
-            query = try JSON.decode(texts: Array(payload.dropFirst()), by: decode)
-        } else {
-            query = try decode(payload.isEmpty ? [0x7B, 0x7D] : payload)
+            return try JSON.decode(texts: Array(payload.dropFirst())) { json throws(JSONError) in
+                try coder.decode(json, isWhole: true)
+            }
         }
+        return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: true)
     } catch {
-        if let failure = error.cause as? Failure, failure.code == .unknownMember { throw failure }
-        throw Failure(.malformed, "\(name) cannot be read: \(error)")
-    }
-    if let json = withUnknownMembers { try refuseMistakes(in: json, of: Message.self, named: name) }
-    return query
-}
-
-/// A query ignores unknown members, such as a URL's parameter against caches, unless they were meant to change its answer.
-private func refuseMistakes(in json: [UInt8], of type: (some Decodable).Type, named name: String) throws(Failure) {
-    let (known, ignored) = JSON.members(of: type, in: json)
-    let values = (try? JSON.decode([String: JSONText].self, from: json)) ?? [:]
-    // An empty member asks for nothing.
-    for member in ignored.prefix(JSON.textsMax) where !["null", "\"\""].contains(values[member]?.description) {
-        if let meant = NearestName.misspelt(as: member, among: known.filter { $0 != member }) {
-            throw Failure(.unknownMember, "\(name) has no member “\(member)”: did you mean “\(meant)”?")
+        guard error.code == .unknownMember else { throw Failure(.malformed, "\(name) cannot be read: \(error)") }
+        guard NearestName.misspelt(as: error.path, among: ["at", "asOf", "revision"]) != nil else {
+            let json = Array(payload.drop { $0 == UInt8(ascii: "?") })
+            throw unknownMember(error.path, of: Message.self, named: name, json)
         }
-        if NearestName.misspelt(as: member, among: ["at", "asOf", "revision"]) != nil {
-            throw Failure(
-                .unknownMember,
-                "\(name) has no member “\(member)”, and a query always sees the current state. For an earlier one, "
-                    + "read the state: GET /v1/entities/KIND/ID?at=… or ?revision=…, or `entity get --at`")
-        }
+        throw Failure(
+            .unknownMember,
+            "\(name) has no member “\(error.path)”, and a query always sees the current state. For an earlier one, "
+                + "read the state: GET /v1/entities/KIND/ID?at=… or ?revision=…, or `entity get --at`")
     }
 }
 

@@ -33,7 +33,8 @@ extension ShardMachine {
     @inline(never)
     private mutating func checkRoomAtLimit(for command: CommandRequest, isAccepted: Bool) throws(Failure) {
         let step = runtime.entity.callStep(ofCommand: command.name, payload: command.payload)
-        // Also if it is refused, as the clients use up the key on the other ledgers of a call before they settle it.
+        // Also if it is refused, as the clients of the previous release use up the key on the other ledgers of a
+        // call before they settle it.
         if step == .last { return }
         var needed: [KeySort] = step == .first && isAccepted ? [.chosen] : []
         if case .key(let key)? = command.request { needed.append(KeySort(of: key)) }

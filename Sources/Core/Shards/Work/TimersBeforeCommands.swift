@@ -1,4 +1,4 @@
-import HoldfastEntities
+package import HoldfastEntities
 package import HoldfastPrimitives
 
 /// Finds the timers that must fire before a command; see `Entity.timersBeforeCommands`.
@@ -25,6 +25,10 @@ extension ShardMachine {
         else { return false }
         return (try? checkAvailability(of: entity)) != nil
     }
+
+    /// When the first of them is due once all proposals are committed; nil if the entity has none.
+    @inline(__always)
+    package mutating func expiry(of entity: [UInt8]) -> Moment? { hasTimers ? nextExpiry(of: entity)?.due : nil }
 
     /// The one that is due first; nil if the entry that sets it is not committed.
     package mutating func nextTimerBeforeCommands(of entity: [UInt8]) -> WorkItem? {

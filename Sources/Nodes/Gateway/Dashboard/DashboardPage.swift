@@ -118,7 +118,7 @@ let dashboardPage: String = #"""
     <h2 id="h-find">Find entities</h2>
     <form id="find">
       <label>Kind <select id="kind" required></select></label>
-      <label>ID or prefix <input id="prefix" autocomplete="off" autocapitalize="none" spellcheck="false"></label>
+      <label>ID, prefix or @tag <input id="prefix" autocomplete="off" autocapitalize="none" spellcheck="false"></label>
       <label class="long">Where <input id="where" class="mono" maxlength="1024" autocomplete="off" autocapitalize="none" spellcheck="false"></label>
       <label>Order by <input id="order" class="mono" maxlength="1024" autocomplete="off" autocapitalize="none" spellcheck="false"></label>
       <button>List</button>
@@ -663,29 +663,54 @@ async function find(after = null, limit = pageSize) {
   const { kind, prefix, where, order } = wanted();
   if (!after) { $("entities").replaceChildren(); $("list").hidden = $("total").hidden = true; }
   say($("found"), "soft", "Looking …");
+  if (isTag(prefix) && !where && !order && !after) return findTag(mine, prefix);
   try {
     // The line break ends a comment in the expression.
     const condition = [where && (after ? `(${where}\n)` : where), after && `id > '${after.replaceAll("'", "''")}'`].filter(Boolean).join(" AND ");
-    const select = isLedger(kind) ? "balance,held,available" : "";
-    const page = await get(`/v1/entities/${encodeURIComponent(kind)}?${choices({ limit, prefix, where: condition, select, "order-by": order || "id" })}`);
+    const page = await listOf(kind, { limit, ...scope(prefix), where: condition, "order-by": order || "id" });
     if (mine !== search) return;
-    $("entities").append(...page.entities.map(entity => {
-      const state = entity.quarantined ? { text: "in quarantine: this binary cannot read it", kind: "bad" }
-        : isLedger(kind) || isCounter(kind) ? figures(entity.state) : folded(entity.state);
-      const line = row([link(entity.id, { id: entity.id, revision: "" }), { text: entity.revision, kind: "n" }, state]);
-      line.cells[0].className = "text";
-      return line;
-    }));
+    $("entities").append(...page.entities.map(entity => entityRow(kind, entity, entity.id)));
     const count = $("entities").rows.length, isCut = page.entities.length === limit;
     $("list").hidden = !count;
     $("more").hidden = !isCut || limit >= sortedMax;
     $("more").onclick = () => order ? find(null, Math.min(2 * limit, sortedMax)) : find(page.entities.at(-1).id);
     say($("found"), "soft", isCut ? `The first ${number(count)} by ${order || "id"}.` : count ? `${number(count)} found.`
       : prefix || where ? `No ${kind} matches.` : `Nothing has happened to any ${kind} yet. Open an id to send it its first command.`);
-    if (!after && count && hasBalance(kind)) showTotal(mine, kind, choices({ sum: "balance", prefix, where }));
+    if (!after && count && hasBalance(kind)) showTotal(mine, kind, choices({ sum: "balance", ...scope(prefix), where }));
   } catch (error) {
     if (mine === search) say($("found"), "bad", problem(error));
   }
+}
+
+const isTag = text => /^@[^:]+$/.test(text);
+/// A tag can stand anywhere in an ID.
+const scope = text => isTag(text) ? { tag: text } : { prefix: text };
+const listOf = (kind, options) => get(`/v1/entities/${encodeURIComponent(kind)}?${choices({ ...options, select: isLedger(kind) ? "balance,held,available" : "" })}`);
+
+function entityRow(kind, entity, title) {
+  const state = entity.quarantined ? { text: "in quarantine: this binary cannot read it", kind: "bad" }
+    : isLedger(kind) || isCounter(kind) ? figures(entity.state) : folded(entity.state);
+  const line = row([link(title, { id: entity.id, kind, revision: "" }), { text: entity.revision, kind: "n" }, state]);
+  line.cells[0].className = "text";
+  return line;
+}
+
+/// Shows a customer's entities of all kinds.
+async function findTag(mine, tag) {
+  const kinds = [...$("kind").options].map(option => option.value);
+  const pages = await Promise.allSettled(kinds.map(kind => listOf(kind, { tag, limit: sortedMax, "order-by": "id" })));
+  if (mine !== search) return;
+  const gaps = [];
+  for (const [place, { value, reason }] of pages.entries()) {
+    const kind = kinds[place];
+    if (reason) gaps.push(`${kind}: ${problem(reason)}`);
+    else if (value.entities.length === sortedMax) gaps.push(`Only the first ${number(sortedMax)} of the kind ${kind} are shown. Add a condition to see others.`);
+    $("entities").append(...(value?.entities ?? []).map(entity => entityRow(kind, entity, `${kind} ${entity.id}`)));
+  }
+  const count = $("entities").rows.length;
+  $("list").hidden = !count;
+  $("more").hidden = true;
+  say($("found"), gaps.length ? "bad" : "soft", [`${number(count)} with the tag ${visible(tag)}, in all kinds.`, ...gaps].join(" "));
 }
 
 /// The sum of all that match, not only of those that are shown.
@@ -902,6 +927,7 @@ async function showPending(state, isCurrent) {
   if (isLedger(kind)) {
     const holds = Object.entries(state.holds).sort(([, one], [, other]) => one.until - other.until);
     lines = holds.slice(0, holdsMax).map(([name, hold]) => [{ text: name, kind: "mono text" }, { text: amount(hold.by), kind: "n" }, when(hold.until)]);
+    if (state.window?.until) lines.unshift([{ text: "window: the balance returns to 0", kind: "text" }, "", when(state.window.until)]);
     if (holds.length > holdsMax) lines.push([{ text: `and ${number(holds.length - holdsMax)} more: the query holds lists all`, kind: "soft" }, "", ""]);
   } else {
     const { timers } = await get(`/v1/timers/${encodeURIComponent(kind)}/${encodeURIComponent(id)}`).catch(() => ({ timers: [] }));
@@ -978,7 +1004,7 @@ function reasons({ note, hold, estimate, until, late, from, also, through, chang
   return visible([
     note, hold && `hold ${hold} of ${amount(estimate)}${until ? ` until ${when(until)}` : ""}`, late && "late", from && `from ${from}`,
     also && `also ${also.map(({ kind, id, by }) => `${amount(by)} to ${kind === "counter" ? "counter " : ""}${id}`).join(", ")}`,
-    through && `holds that ran out by ${when(through)}`, change && `${change.id} has refused ${amount(change.by)}: ${reason}`,
+    !hold && until && `until ${when(until)}`, through && `holds that ran out by ${when(through)}`, change && `${change.id} has refused ${amount(change.by)}: ${reason}`,
   ].filter(Boolean).join("; "));
 }
 

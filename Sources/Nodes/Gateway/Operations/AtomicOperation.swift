@@ -29,7 +29,7 @@ private let commandsSchema: JSONValue = [
 /// A command's result has a receipt, and a query's has a revision.
 private let resultSchema = JSONValue.record(
     ["id": .entityID, "reply": [:]],
-    optional: ["receipt": .receipt, "revision": .count, "unfinished": .text, "ignored": .list(of: .text)]
+    optional: ["receipt": .receipt, "revision": .count, "expiresIn": .count, "unfinished": .text, "undelivered": .flag]
 ).named("AtomicResult")
 
 private let resultsSchema = JSONValue.record(
@@ -57,8 +57,6 @@ private struct AtomicOperation: Sendable {
     let kind: KindNames.Names
     var key: RequestID?
     let request: AtomicRequest
-    /// For each command, the fields of its payload that have no effect.
-    let ignored: [[String]]
     let paymentCheck: PaymentCheck?
 
     static func firstStep(_ http: APIRequest) throws -> AnswerStep {
@@ -114,7 +112,6 @@ private struct AtomicOperation: Sendable {
         self.http = http
         self.kind = kind
         self.key = key
-        ignored = try IgnoredFields.of(request, key: key, code: kind.code)
         paymentCheck = try PaymentCheck(request, of: kind, http.fields)
         guard let limits = http.caller?.limits, !limits.isEmpty else {
             self.request = request
@@ -130,7 +127,10 @@ private struct AtomicOperation: Sendable {
     }
 
     private func send(waiting seconds: UInt64?) -> AnswerStep {
-        http.open.inTurn(size: request.parts.count, callUnderFinalKey(waiting: seconds))
+        let seconds =
+            seconds
+            ?? request.parts.lazy.compactMap { CommandFlow.defaultWait(for: $0.message.payload, to: kind) }.first
+        return http.open.inTurn(size: request.parts.count, callUnderFinalKey(waiting: seconds))
     }
 
     private func callUnderFinalKey(waiting seconds: UInt64?) -> AnswerStep {
@@ -153,43 +153,40 @@ private struct AtomicOperation: Sendable {
         return .call(.command(command)) { response in
             // The node's own retries under a generated key are no replay to the caller.
             let response = key == nil ? response.replayed(false) : response
-            switch AtomicResponse(response, to: request) {
-            case .succeeded(let responses):
-                // A reservation sends no messages, so there is nothing to wait for.
-                if let paymentCheck, paymentCheck.isReservation {
-                    return .task { try success(responses, payment: await paymentCheck.payment(asking: http)) }
-                }
-                guard let seconds else { return .answer(try success(responses)) }
-                let deadline = http.responder.beginWait(of: http.open, seconds: seconds, commands: responses.count)
-                return .task {
-                    try success(responses, unfinished: await unfinishedFlows(of: responses, until: deadline))
-                }
-            case .refused(let position, let refusal):
-                let error = error(for: refusal, at: position, isReplayed: response.isReplayed)
-                guard let paymentCheck else { return refuse(refusal, at: position, with: error) }
-                return respond(with: error, after: paymentCheck)
-            case .failed(let failure):
-                if let paymentCheck, failure.failure.code == .conflict {
-                    return respond(with: GatewayError(failure.failure), after: paymentCheck)
-                }
-                return .answer(Answer(toCommand: .failed(failure), kind: request.kind, hasKey: key != nil, id: http.id))
+            guard let paymentCheck, paymentCheck.isNeeded(after: response) else {
+                return try respond(to: response, waiting: seconds)
+            }
+            // Neither a reservation nor an error has sent messages, so there is nothing to wait for.
+            return .task {
+                try await http.open.take(respond(to: response, payment: paymentCheck.payment(asking: http)))
             }
         }
     }
 
-    private func respond(with error: GatewayError, after check: PaymentCheck) -> AnswerStep {
-        .task {
-            var error = error
-            error.payment = await check.payment(asking: http)
-            return error.answer(requestID: http.id)
+    private func respond(to response: Response, waiting seconds: UInt64? = nil, payment: Payment? = nil) throws
+        -> AnswerStep
+    {
+        switch AtomicResponse(response, to: request) {
+        case .succeeded(let responses):
+            guard let seconds else { return .answer(try success(responses, payment: payment)) }
+            let deadline = http.responder.beginWait(of: http.open, seconds: seconds, commands: responses.count)
+            return .task { try success(responses, unfinished: await unfinishedFlows(of: responses, until: deadline)) }
+        case .refused(let position, let refusal):
+            var error = error(for: refusal, at: position, isReplayed: response.isReplayed)
+            error.payment = payment
+            return refuse(refusal, at: position, with: error)
+        case .failed(let failure):
+            return .answer(
+                Answer(
+                    toCommand: .failed(failure), kind: request.kind, hasKey: key != nil, id: http.id, payment: payment))
         }
     }
 
     /// By position, what the commands have left open at the deadline.
     private func unfinishedFlows(of responses: [Response], until deadline: ContinuousClock.Instant) async -> [Int:
-        String]
+        CommandFlow.Unfinished]
     {
-        await withTaskGroup(of: (Int, String?).self) { group in
+        await withTaskGroup(of: (Int, CommandFlow.Unfinished?).self) { group in
             for (position, response) in responses.enumerated() {
                 guard case .replied(let receipt) = CommandResponse(response, kind: request.kind) else { continue }
                 let flow = CommandFlow(entity: request.parts[position].entity, receipt: receipt, deadline: deadline)
@@ -199,14 +196,16 @@ private struct AtomicOperation: Sendable {
         }
     }
 
-    private func success(_ responses: [Response], unfinished: [Int: String] = [:], payment: Payment? = nil) throws
+    private func success(
+        _ responses: [Response], unfinished: [Int: CommandFlow.Unfinished] = [:], payment: Payment? = nil
+    ) throws
         -> Answer
     {
         var answer = try Answer(resultsOf: request, payment: payment) { position, json in
             guard case .replied(let receipt) = CommandResponse(responses[position], kind: request.kind) else {
                 throw GatewayError.outcomeUnknown("the response to the atomic request cannot be read")
             }
-            json.append(fieldsOf: receipt, unfinished: unfinished[position], ignored: ignored[position])
+            json.append(fieldsOf: receipt, unfinished: unfinished[position])
         }
         if !unfinished.isEmpty { answer.status = .accepted }
         if responses[0].isReplayed { answer.fields[.idempotentReplayed] = "true" }
@@ -247,10 +246,7 @@ extension Answer {
             json.append(UInt8(ascii: "}"))
         }
         json.append(text: "]")
-        if let payment, let text = try? JSON.encode(payment) {
-            json.append(text: #","payment":"#)
-            json.append(contentsOf: text)
-        }
+        if let payment { json.append(payment) }
         json.append(text: "}")
         self.init(encoded: json)
     }

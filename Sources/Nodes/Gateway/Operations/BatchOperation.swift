@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -20,7 +21,8 @@ extension HTTPOperation {
 }
 
 private let resultSchema = JSONValue.record(
-    ["status": .integer(in: 200...599), "body": ["type": "object"]], optional: ["replayed": .flag]
+    ["status": .integer(in: 200...599), "body": ["type": "object"]],
+    optional: ["replayed": .flag, "retryAfter": .count]
 ).named("BatchResult")
 
 /// Answers `POST /v1/batch`.
@@ -43,6 +45,7 @@ struct Batch {
     ]
 
     private let http: APIRequest
+    private let replyBytes = ReplyBytes()
 
     fileprivate init(_ http: APIRequest) { self.http = http }
 
@@ -69,24 +72,22 @@ struct Batch {
                 key = item.key
                 var request = try request(for: item)
                 if item.isCommand, !http.limits.isEmpty { request = try await checkingTargets(of: request) }
-                var ignored: [String] = []
-                if case .command(let command) = request, IgnoredFields.mayExist(in: command) {
-                    ignored = try IgnoredFields.of(command, await http.responder.kinds.names(of: command.kind))
-                }
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
-                admitted.append(Admitted(item: item, request: request, slot: slot, ignored: ignored))
+                admitted.append(Admitted(item: item, request: request, slot: slot))
             } catch {
                 refusals[position] = GatewayError(error).answer(requestID: key ?? http.id)
             }
         }
-        Self.keepOrder(of: &admitted)
-        let sizes = admitted.reduce(into: Window.Sizes()) { $0[$1.slot.shard, default: 0] += 1 }
+        let sizes = Self.sizes(of: admitted)
         try await waitForTurn(with: admitted, sizes)
-        let responses = await perform(admitted.map { ($0.request, $0.slot) }, sizes)
-        if let wait {
-            let deadline = http.responder.beginWait(of: http.open, seconds: wait, commands: admitted.count)
-            await waitForFlows(of: &admitted, responses, until: deadline)
-        }
+        let responses =
+            if let rounds = await rounds(of: admitted) {
+                await perform(admitted, inRounds: rounds)
+            } else {
+                await perform(admitted.map { ($0.request, $0.slot) }, sizes)
+            }
+        await noteRetryTimes(of: &admitted, responses)
+        await waitForFlows(of: &admitted, responses, seconds: wait)
         return Answer(encoded: json(of: responses, to: admitted, among: refusals))
     }
 
@@ -97,8 +98,13 @@ struct Batch {
         var request: Request
         var slot: Quota.Slot
         /// As in the answer to a single command.
-        var unfinished: String?
-        var ignored: [String] = []
+        var unfinished: CommandFlow.Unfinished?
+        var retryAfter: UInt64?
+    }
+
+    /// The room that the requests take in the window.
+    private static func sizes(of admitted: [Admitted]) -> Window.Sizes {
+        admitted.reduce(into: Window.Sizes()) { $0[$1.slot.shard, default: 0] += 1 }
     }
 
     /// Each request of a batch, or why it cannot be read.
@@ -120,7 +126,7 @@ struct Batch {
 
     /// The requests' texts, which need not be valid JSON.
     static func split(_ body: [UInt8]) throws(GatewayError) -> [[UInt8]] {
-        var outline = Outline(body)
+        var outline = BatchOutline(body)
         var texts: [[UInt8]] = []
         var count = 0
         do throws(JSONError) {
@@ -195,33 +201,75 @@ struct Batch {
         }
     }
 
-    /// A command without a key gets a number in the node's session, and may have to wait for that. So it gets a random
-    /// key instead if a request that needs no number follows it, and could overtake it.
-    private static func keepOrder(of admitted: inout [Admitted]) {
-        func needsNumber(_ sent: Admitted) -> Bool { sent.item.isCommand && sent.item.key == nil }
-        guard admitted.contains(where: needsNumber) else { return }
-        var followed: Set<BatchItem.Subject> = []
-        for position in admitted.indices.reversed() {
-            let sent = admitted[position]
-            if !needsNumber(sent) {
-                followed.insert(sent.item.subject)
-            } else if followed.contains(sent.item.subject), case .command(var command) = sent.request {
-                command.request = .key(Array(GeneratedKey.make().utf8))
-                admitted[position].request = .command(command)
+    /// As `BatchOrder.rounds`.
+    private func rounds(of admitted: [Admitted]) async -> [Int]? {
+        // An application may have its own kinds of these names.
+        let hasCounters = await http.responder.kinds.names(of: Counter.kind).code == Counter.self
+        let hasLedgers = await http.responder.kinds.names(of: Ledger.kind).code == Ledger.self
+        let effects = admitted.indices.map { position -> BatchOrder.Effect in
+            guard admitted[position].item.isCommand else { return .read }
+            let kind = admitted[position].item.subject.kind
+            let isBuiltIn = kind == Counter.kind ? hasCounters : hasLedgers && kind == Ledger.kind
+            return isBuiltIn && admitted[position].item.hasOnlyAmount ? .increment : .other
+        }
+        return BatchOrder.rounds(of: effects) { admitted[$0].item.subject }
+    }
+
+    /// Each shard has its own rounds, so that a slow shard delays only its own requests.
+    private func perform(_ admitted: [Admitted], inRounds rounds: [Int]) async -> [Response] {
+        // The node may have learnt a kind's shards between two requests for one entity.
+        let shards = Dictionary(admitted.map { ($0.item.subject, $0.slot.shard) }) { first, _ in first }
+        return await withTaskGroup(of: [(position: Int, response: Response)].self) { group in
+            for positions in Dictionary(grouping: admitted.indices, by: { shards[admitted[$0].item.subject] }).values {
+                let own = Dictionary(grouping: positions) { rounds[$0] }.sorted { $0.key < $1.key }.map(\.value)
+                group.addTask { await perform(admitted, oneAfterAnother: own) }
+            }
+            return await group.reduce(into: []) { $0 += $1 }.sorted { $0.position < $1.position }.map(\.response)
+        }
+    }
+
+    private func perform(_ admitted: [Admitted], oneAfterAnother rounds: [[Int]]) async -> [(
+        position: Int, response: Response
+    )] {
+        let deadline = ContinuousClock.now + http.open.timeout
+        var results: [(position: Int, response: Response)] = []
+        var blocked: Set<BatchItem.Subject> = []
+        for (number, round) in rounds.enumerated() {
+            // A command with little time would end with an unknown outcome for no reason.
+            let remaining = deadline - .now
+            let isLate = number > 0 && remaining < http.open.timeout / 2
+            var positions: [Int] = []
+            for position in round {
+                if isLate || blocked.contains(admitted[position].item.subject) {
+                    admission.release(admitted[position].slot)
+                    results.append((position, .failed(BatchOrder.notRun)))
+                } else {
+                    positions.append(position)
+                }
+            }
+            let sent = positions.map { admitted[$0] }
+            // Later rounds wait for commits, not for room, so they do not keep the batch's turn.
+            let responses = await perform(
+                sent.map { ($0.request, $0.slot) }, number == 0 ? Self.sizes(of: sent) : [:], timeout: remaining)
+            for (position, response) in zip(positions, responses) {
+                results.append((position, response))
+                if !BatchOrder.isFinal(response) { blocked.insert(admitted[position].item.subject) }
             }
         }
+        return results
     }
 
     /// Hands all requests to the node at once. Each frees its room as it ends, so a slow shard holds only its own.
     /// - Parameter sizes: the room that the requests take in the window.
-    private func perform(_ admitted: [(request: Request, slot: Quota.Slot?)], _ sizes: Window.Sizes = [:]) async
-        -> [Response]
-    {
+    private func perform(
+        _ admitted: [(request: Request, slot: Quota.Slot?)], _ sizes: Window.Sizes = [:], timeout: Duration? = nil
+    ) async -> [Response] {
         guard !admitted.isEmpty else { return [] }
         let admission = admission
         return await withCheckedContinuation { continuation in
-            let responses = BatchResponses(count: admitted.count, sizes, continuation)
-            let calls = admitted.enumerated().map { [open = http.open, timeout = http.open.timeout] position, sent in
+            let responses = BatchResponses(count: admitted.count, sizes, replyBytes, continuation)
+            let calls = admitted.enumerated().map {
+                [open = http.open, timeout = timeout ?? http.open.timeout] position, sent in
                 NodeCall(sent.request, timeout: timeout, for: open) { [slot = sent.slot] response in
                     admission.release(slot)
                     if responses.isLast(in: slot?.shard) { open.endTurn(in: slot?.shard, with: response) }
@@ -232,14 +280,43 @@ struct Batch {
         }
     }
 
+    /// Gives refusals what the header `Retry-After` would have.
+    private func noteRetryTimes(of admitted: inout [Admitted], _ responses: [Response]) async {
+        var ends: [(position: Int, end: Moment)] = []
+        for position in responses.indices {
+            guard case .refused(let refused) = responses[position], admitted[position].item.isCommand else { continue }
+            let item = admitted[position].item
+            let end = http.responder.kinds.routedNames(of: item.subject.kind).expiry(of: refused, to: item.name)
+            if let end { ends.append((position, end)) }
+        }
+        // A shard's time is read once for its latest end, and then serves the earlier ones.
+        for (position, end) in ends.sorted(by: { $0.end > $1.end }) {
+            let subject = admitted[position].item.subject
+            let duration = await http.responder.clocks.duration(
+                until: end, for: subject.id, of: subject.kind, timeout: http.timeout)
+            admitted[position].retryAfter = APIRequest.retrySeconds(
+                after: duration, isReplayed: responses[position].isReplayed)
+        }
+    }
+
     /// Each entity's last command comes first. The others have mostly ended by then, and so need no waiter.
-    private func waitForFlows(
-        of admitted: inout [Admitted], _ responses: [Response], until deadline: ContinuousClock.Instant
-    ) async {
+    /// - Parameter seconds: nil waits only for the commands that do so by default.
+    private func waitForFlows(of admitted: inout [Admitted], _ responses: [Response], seconds: UInt64?) async {
+        var waits: [(position: Int, seconds: UInt64)] = []
+        for position in admitted.indices where admitted[position].item.isCommand {
+            let wait =
+                seconds
+                ?? CommandFlow.defaultWait(
+                    for: admitted[position].item.payload,
+                    to: http.responder.kinds.routedNames(of: admitted[position].item.subject.kind))
+            if let wait { waits.append((position, wait)) }
+        }
+        guard let first = waits.first else { return }
+        let deadline = http.responder.beginWait(of: http.open, seconds: first.seconds, commands: admitted.count)
         var lasts: [(position: Int, flow: CommandFlow)] = []
         var others = lasts
         var seen: Set<BatchItem.Subject> = []
-        for position in admitted.indices.reversed() where admitted[position].item.isCommand {
+        for (position, _) in waits.reversed() {
             let subject = admitted[position].item.subject
             guard case .replied(let receipt) = CommandResponse(responses[position], kind: subject.kind) else {
                 continue
@@ -249,7 +326,7 @@ struct Batch {
         }
         for flows in [lasts, others] where !flows.isEmpty {
             let progress = await perform(flows.map { ($0.flow.request, nil) })
-            await withTaskGroup(of: (Int, String?).self) { [http] group in
+            await withTaskGroup(of: (Int, CommandFlow.Unfinished?).self) { [http] group in
                 for ((position, flow), response) in zip(flows, progress) where !flow.hasEndedWell(response) {
                     group.addTask { (position, await flow.unfinished(asked: http)) }
                 }
@@ -260,13 +337,13 @@ struct Batch {
 
     // MARK: Results
 
-    private func answer(to item: BatchItem, _ response: Response, unfinished: String?, ignored: [String]) -> Answer {
+    private func answer(to item: BatchItem, _ response: Response, unfinished: CommandFlow.Unfinished?) -> Answer {
         if item.isCommand {
             let hasKey = item.key != nil
             let kind = http.responder.kinds.routedNames(of: item.subject.kind)
             return Answer(
                 toCommand: kind.advising(response, to: item.name, hasKey: hasKey), kind: item.subject.kind,
-                hasKey: hasKey, id: item.key ?? http.id, unfinished: unfinished, ignored: ignored)
+                hasKey: hasKey, id: item.key ?? http.id, unfinished: unfinished)
         }
         do {
             guard item.isLookup else { return try QueryResult(response).answer }
@@ -314,18 +391,21 @@ struct Batch {
         let item = sent.item
         let isReplayed = item.isCommand && response.isReplayed
         // Most results are receipts, which need no answer of their own.
-        guard item.isCommand, sent.unfinished == nil, sent.ignored.isEmpty,
+        guard item.isCommand, sent.unfinished == nil,
             case .replied(let receipt) = CommandResponse(response, kind: item.subject.kind)
         else {
-            let answer = answer(to: item, response, unfinished: sent.unfinished, ignored: sent.ignored)
-            return Self.appendResult(answer, isReplayed: isReplayed, to: &json)
+            let answer = answer(to: item, response, unfinished: sent.unfinished)
+            return Self.appendResult(answer, isReplayed: isReplayed, retryAfter: sent.retryAfter, to: &json)
         }
         Self.appendResult(.ok, isReplayed: isReplayed, to: &json) { $0.append(receipt) }
     }
 
-    private static func appendResult(_ answer: Answer, isReplayed: Bool, to json: inout [UInt8]) {
+    private static func appendResult(
+        _ answer: Answer, isReplayed: Bool, retryAfter: UInt64? = nil, to json: inout [UInt8]
+    ) {
         appendResult(answer.status, isReplayed: isReplayed, to: &json) {
             if case .bytes(let body) = answer.body { $0 += body }
+            if let retryAfter { $0.append(text: #","retryAfter":"#, retryAfter) }
         }
     }
 
@@ -339,123 +419,38 @@ struct Batch {
     }
 }
 
-/// A batch's body with the inside of each request blanked, so that a flaw in there concerns only that request.
-private struct Outline {
-    /// As long as the body, so that errors name the right byte.
-    private(set) var bytes: [UInt8]
-    private let body: [UInt8]
-    /// Of the objects and arrays among the requests, in their order.
-    private var ranges: ArraySlice<Range<Int>> = []
+/// Keeps the long replies of all rounds of a batch within `Batch.replyBytesMax`.
+private final class ReplyBytes: Sendable {
+    private let used = Mutex(0)
 
-    /// Within the body's object and its array.
-    private static let depthOfRequests = 2
-
-    init(_ body: [UInt8]) {
-        self.body = body
-        bytes = body
-        var depth = 0
-        var start = 0
-        var isInText = false
-        var isEscaped = false
-        for (position, byte) in body.enumerated() {
-            let character = Unicode.Scalar(byte)
-            if isInText {
-                isInText = isEscaped || character != "\""
-                isEscaped = !isEscaped && character == "\\"
-            } else if character == "\"" {
-                isInText = true
-            } else if character == "{" || character == "[" {
-                if depth == Self.depthOfRequests { start = position }
-                depth += 1
-            } else if character == "}" || character == "]" {
-                depth -= 1
-                if depth == Self.depthOfRequests { blank(start..<position + 1) }
-            }
-        }
-    }
-
-    private mutating func blank(_ range: Range<Int>) {
-        for position in range.dropFirst().dropLast() { bytes[position] = UInt8(ascii: " ") }
-        if ranges.count < Batch.requestsMax { ranges.append(range) }
-    }
-
-    /// Call it for each request in turn.
-    mutating func original(of text: [UInt8]) -> [UInt8] {
-        let isBlanked = text.first == UInt8(ascii: "{") || text.first == UInt8(ascii: "[")
-        guard isBlanked, let range = ranges.popFirst() else { return text }
-        return Array(body[range])
-    }
-}
-
-/// A command, a query or the look-up of a key, as a batch lists it.
-struct BatchItem {
-    struct Subject: Hashable {
-        var kind: String
-        var id: [UInt8]
-    }
-
-    var subject: Subject
-    var isCommand: Bool
-    var name: String
-    var payload: [UInt8]
-    var key: String?
-    var revision: UInt64?
-
-    var isLookup: Bool { !isCommand && key != nil }
-
-    /// Refuses unknown members: a misspelt key or revision must not be ignored.
-    init(_ text: [UInt8]) throws(GatewayError) {
-        do throws(JSONError) { self = try JSON.read(text, isWhole: true, BatchItem.init(json:)) } catch {
-            throw .malformed("the request cannot be read: \(error)")
-        }
-    }
-
-    fileprivate init(json: JSONReader) throws {
-        subject = Subject(kind: try json.member("kind").string(), id: Array(try json.member("id").string().utf8))
-        let command = try json.optionalMember("command")
-        let query = try json.optionalMember("query")
-        let lookedUp = try json.optionalMember("outcomeOf")?.string()
-        name = try (command ?? query)?.string() ?? ""
-        guard name.isEmpty == (lookedUp != nil), command == nil || query == nil else {
-            throw JSONError(.invalidValue, "it must name either a “command” or a “query”, or a key in “outcomeOf”")
-        }
-        isCommand = command != nil
-        payload = try json.optionalMember("payload")?.text().bytes ?? []
-        key = try json.optionalMember("key")?.string()
-        revision = try json.optionalMember("ifRevision")?.uint64()
-        guard isCommand || (key == nil && revision == nil) else {
-            throw JSONError(.invalidValue, "a query takes neither “key” nor “ifRevision”")
-        }
-        if let lookedUp {
-            guard command == nil, query == nil, payload.isEmpty else {
-                throw JSONError(.invalidValue, "“outcomeOf” takes only “kind” and “id”")
-            }
-            name = StableName.keyLookup
-            key = lookedUp
-        }
-        if let key, !key.isVisibleASCII || !Limits.requestKeyBytes.contains(key.utf8.count) {
-            throw JSONError(
-                .invalidValue,
-                "must be 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters, without spaces",
-                path: isLookup ? "outcomeOf" : "key")
+    /// False if they do not fit.
+    func take(_ bytes: Int) -> Bool {
+        used.withLock { used in
+            guard used + bytes <= Batch.replyBytesMax else { return false }
+            used += bytes
+            return true
         }
     }
 }
 
-/// Collects the node's responses to a batch, within `Batch.replyBytesMax`.
+/// Collects the node's responses to requests that were sent together.
 private final class BatchResponses: Sendable {
     private struct State {
         var responses: [Response?]
         var open: Int
         var openByShard: Window.Sizes
-        var longBytes = 0
     }
 
     private let state: Mutex<State>
+    private let replyBytes: ReplyBytes
     private let continuation: CheckedContinuation<[Response], Never>
 
-    init(count: Int, _ sizes: Window.Sizes, _ continuation: CheckedContinuation<[Response], Never>) {
+    init(
+        count: Int, _ sizes: Window.Sizes, _ replyBytes: ReplyBytes,
+        _ continuation: CheckedContinuation<[Response], Never>
+    ) {
         state = Mutex(State(responses: Array(repeating: nil, count: count), open: count, openByShard: sizes))
+        self.replyBytes = replyBytes
         self.continuation = continuation
     }
 
@@ -475,10 +470,8 @@ private final class BatchResponses: Sendable {
             case .refused(let refused): refused.json.count + refused.message.utf8.count
             case .failed, .document: 0
             }
-        let bytes = length > Batch.longReplyBytes ? length : 0
+        let fits = length <= Batch.longReplyBytes || replyBytes.take(length)
         let all: [Response]? = state.withLock { state in
-            let fits = state.longBytes + bytes <= Batch.replyBytesMax
-            if fits { state.longBytes += bytes }
             state.responses[position] = fits ? response : .failed(Self.tooLarge(response))
             state.open -= 1
             return state.open == 0 ? state.responses.compactMap { $0 } : nil

@@ -1,7 +1,6 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -41,7 +40,7 @@ extension Parameter {
         "wait",
         """
         How many seconds to wait for the command's messages and effects to finish, including the commands that \
-        they trigger.
+        they trigger. By default, only a ledger's command whose `also` names a hold waits, for ten seconds.
         """,
         .integer(in: 0...60))
     static let ifMatch = Parameter(
@@ -60,7 +59,8 @@ extension JSONValue {
 
 /// One schema for 200 and 202, because a generated client decodes every success into the same type.
 private let commandResult = JSONValue.record(
-    ["reply": "{reply}", "receipt": .receipt], optional: ["unfinished": .text, "ignored": .list(of: .text)])
+    ["reply": "{reply}", "receipt": .receipt],
+    optional: ["expiresIn": .count, "unfinished": .text, "undelivered": .flag, "payment": Payment.schema])
 private let commandResponses = Responses.write(
     commandResult, "The command is durable on a majority of the shard's replicas"
 )
@@ -80,7 +80,7 @@ extension Responses {
                 202,
                 """
                 The request is durable, but a message or effect is still pending, or was refused or dropped. The field \
-                `unfinished` has the details.
+                `unfinished` has the details, and `undelivered` is true unless something is still pending.
                 """,
                 schema
             )
@@ -95,7 +95,8 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     let wait = request.target.query.isEmpty ? nil : try request.number(.flowLimit)
     return try request.withBody((key, condition, wait)) { request, payload, options in
-        let (key, condition, wait) = options
+        let (key, condition, _) = options
+        let wait = options.2 ?? CommandFlow.defaultWait(for: payload, to: request.kind)
         let target = request.target
         var command = EntityCommand(
             kind: target.kind, entity: target.id, name: target.name, payload: payload, request: key,
@@ -104,90 +105,101 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
         if let limits = request.caller?.limits {
             command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
         }
-        if target.name == "settle", let text = request.fields[.settlementKey], request.kind.code == Ledger.self,
+        let check = try PaymentCheck(command, of: request)
+        if let settlementKey = check?.key, target.name == "settle", settlementKey.id != key,
             SettlementKey.replaces(key) || SettlementKey.applies(toSettlement: payload)
         {
-            let settlementKey = try SettlementKey(text)
             return .task { [command] in
                 try await settlementKey.settle(beside: key, on: [target.id], for: request) { finalKey in
                     var settlement = command
                     settlement.request = finalKey
                     var revision = condition?.onlyRevision
                     if revision == nil { revision = try await condition?.revision(for: request) }
-                    return try send(settlement, of: request, revision: revision, wait: wait)
+                    return send(settlement, of: request, revision: revision, wait: wait, check)
                 }
             }
         }
-        guard let condition else { return try send(command, of: request, revision: nil, wait: wait) }
+        guard let condition else { return send(command, of: request, revision: nil, wait: wait, check) }
         if let revision = condition.onlyRevision {
-            return try send(command, of: request, revision: revision, wait: wait)
+            return send(command, of: request, revision: revision, wait: wait, check)
         }
         return .task { [command] in
             let revision = try await condition.revision(for: request)
-            return try await request.open.take(send(command, of: request, revision: revision, wait: wait))
+            return try await request.open.take(send(command, of: request, revision: revision, wait: wait, check))
         }
     }
 }
 
-private func send(_ command: consuming EntityCommand, of request: APIRequest, revision: UInt64?, wait: UInt64?)
-    throws(Failure) -> AnswerStep
-{
+private func send(
+    _ command: consuming EntityCommand, of request: APIRequest, revision: UInt64?, wait: UInt64?, _ check: PaymentCheck?
+) -> AnswerStep {
     command.expectedRevision = revision
-    let ignored = IgnoredFields.mayExist(in: command) ? try IgnoredFields.of(command, request.kind) : []
     let hasKey = command.request != nil
     return .call(.command(command)) { response in
         if response.isUnknownCommand { return .task { try await tryAsQuery(response, of: request, hasKey: hasKey) } }
-        if case .refused(let refused) = response, let end = request.kind.expiry(of: refused, to: request.target.name) {
-            let advised = request.kind.advising(response, to: request.target.name, hasKey: hasKey)
-            return request.refuse(
-                with: request.answer(to: advised, hasKey: hasKey), until: end, for: request.target.id,
-                of: request.target.kind)
+        guard let check, check.isNeeded(after: response) else {
+            return request.respond(to: response, hasKey: hasKey, wait: wait)
         }
-        guard let wait, case .replied(let receipt) = CommandResponse(response, kind: request.target.kind) else {
-            return .answer(request.answer(to: response, hasKey: hasKey, ignored: ignored))
-        }
-        let deadline = request.responder.beginWait(of: request.open, seconds: wait)
-        let flow = CommandFlow(entity: request.target.id, receipt: receipt, deadline: deadline)
-        // Most flows end well, and need no task.
-        return .call(flow.request) { progress in
-            if flow.hasEndedWell(progress) {
-                return .answer(request.answer(to: response, hasKey: hasKey, ignored: ignored))
-            }
-            return .task {
-                request.answer(
-                    to: response, hasKey: hasKey, unfinished: await flow.unfinished(asked: request), ignored: ignored)
-            }
+        return .task {
+            let payment = await check.payment(asking: request)
+            return try await request.open.take(request.respond(to: response, hasKey: hasKey, payment: payment))
         }
     }
 }
 
 extension APIRequest {
-    fileprivate var kind: KindNames.Names { responder.kinds.routedNames(of: target.kind) }
+    var kind: KindNames.Names { responder.kinds.routedNames(of: target.kind) }
 
-    fileprivate func answer(to response: Response, hasKey: Bool, unfinished: String? = nil, ignored: [String] = [])
-        -> Answer
+    @inline(__always)
+    fileprivate func respond(to response: Response, hasKey: Bool, wait: UInt64? = nil, payment: Payment? = nil)
+        -> AnswerStep
     {
-        Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: id, unfinished: unfinished, ignored: ignored)
+        if case .refused(let refused) = response, let end = kind.expiry(of: refused, to: target.name) {
+            let advised = kind.advising(response, to: target.name, hasKey: hasKey)
+            return refuse(
+                with: answer(to: advised, hasKey: hasKey, payment: payment), until: end, for: target.id, of: target.kind
+            )
+        }
+        guard let wait, case .replied(let receipt) = CommandResponse(response, kind: target.kind) else {
+            return .answer(answer(to: response, hasKey: hasKey, payment: payment))
+        }
+        let flow = CommandFlow(
+            entity: target.id, receipt: receipt, deadline: responder.beginWait(of: open, seconds: wait))
+        // Most flows end well, and need no task.
+        return .call(flow.request) { [self] progress in
+            if flow.hasEndedWell(progress) { return .answer(answer(to: response, hasKey: hasKey)) }
+            return .task { [self] in
+                answer(to: response, hasKey: hasKey, unfinished: await flow.unfinished(asked: self))
+            }
+        }
+    }
+
+    fileprivate func answer(
+        to response: Response, hasKey: Bool, unfinished: CommandFlow.Unfinished? = nil, payment: Payment? = nil
+    ) -> Answer {
+        Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: id, unfinished: unfinished, payment: payment)
     }
 
     /// Responds with a refusal and its `Retry-After`.
     func refuse(with refusal: Answer, until end: Moment, for entity: [UInt8], of kind: String) -> AnswerStep {
-        @Sendable func retry(after duration: Duration) -> Answer {
-            let seconds = (duration + .milliseconds(999)).components.seconds
+        @Sendable func retry(after duration: Duration?) -> Answer {
             var answer = refusal
-            // The window of a stored refusal may be long over.
-            if seconds >= 1 || refusal.fields[.idempotentReplayed] == nil {
-                answer.fields[.retryAfter] = "\(max(1, seconds))"
-            }
+            let seconds = Self.retrySeconds(after: duration, isReplayed: refusal.fields[.idempotentReplayed] != nil)
+            if let seconds { answer.fields[.retryAfter] = "\(seconds)" }
             return answer
         }
         if let duration = responder.clocks.knownDuration(until: end, for: entity, of: kind) {
             return .answer(retry(after: duration))
         }
         return .task { [self] in
-            let duration = await responder.clocks.duration(until: end, for: entity, of: kind, timeout: timeout)
-            return retry(after: duration ?? .zero)
+            retry(after: await responder.clocks.duration(until: end, for: entity, of: kind, timeout: timeout))
         }
+    }
+
+    /// Nil for a stored refusal whose window is over.
+    static func retrySeconds(after duration: Duration?, isReplayed: Bool) -> UInt64? {
+        let seconds = duration?.secondsRoundedUp ?? 0
+        return seconds < 1 && isReplayed ? nil : UInt64(max(1, seconds))
     }
 }
 
@@ -228,52 +240,27 @@ private func tryAsQuery(_ response: Response, of request: APIRequest, hasKey: Bo
     return request.answer(to: response, hasKey: hasKey)
 }
 
-/// The messages and effects of a command whose caller waits for them.
-struct CommandFlow: Sendable {
-    var entity: [UInt8]
-    var receipt: Receipt<[UInt8]>
-    var deadline: ContinuousClock.Instant
-
-    private var remaining: Duration { max(deadline - .now, .zero) }
-
-    var request: Request { .wait(for: entity, in: receipt.shard, at: receipt.index, upTo: remaining) }
-
-    /// Whether the answer to `request` leaves nothing to report.
-    func hasEndedWell(_ response: Response) -> Bool {
-        (try? response.decoded() as FlowProgress).map { $0.open == nil && !$0.mayHaveRefusals && $0.hasDrops != true }
-            ?? false
-    }
-
-    /// Waits, and returns what is still open, or was refused or dropped; nil if nothing is.
-    func unfinished(asked http: APIRequest) async -> String? {
-        do throws(Failure) {
-            let query = await http.responder.kinds.names(of: receipt.shard.kind).code?.refusedMessagesQuery
-            return try await http.backend.undeliveredMessages(
-                of: entity, receipt, by: query, waiting: remaining, timeout: http.timeout)
-        } catch {
-            return error.message
-        }
-    }
-}
-
 extension Answer {
     /// - Parameters:
     ///   - id: the request id for an error.
-    ///   - unfinished: why the wait for the command's messages and effects ended before they did.
-    ///   - ignored: the fields of the payload that had no effect.
+    ///   - payment: for a request with a `Settlement-Key`.
     init(
-        toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: String? = nil,
-        ignored: [String] = []
+        toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: CommandFlow.Unfinished? = nil,
+        payment: Payment? = nil
     ) {
+        func answer(_ error: GatewayError) -> Answer {
+            var error = error
+            error.payment = payment
+            return error.answer(requestID: id)
+        }
         switch CommandResponse(response, kind: kind) {
         case .replied(let receipt):
             var body: [UInt8] = []
             body.reserveCapacity(128 + receipt.reply.count)
-            body.append(receipt, unfinished: unfinished, ignored: ignored)
+            body.append(receipt, unfinished: unfinished, payment: payment)
             self = Answer(unfinished == nil ? .ok : .accepted, encoded: body)
-        case .refused(let json, let message):
-            self = GatewayError.refused(message, json: json).answer(requestID: id)
-        case .notCommitted(let failure): self = GatewayError(failure).answer(requestID: id)
+        case .refused(let json, let message): self = answer(.refused(message, json: json))
+        case .notCommitted(let failure): self = answer(GatewayError(failure))
         case .outcomeUnknown(let failure):
             let advice =
                 " (It came without an Idempotency-Key, so a retry would be a new command: read the entity first.)"
@@ -307,14 +294,17 @@ func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
 
 extension [UInt8] {
     /// Appends the body of a command's answer.
-    mutating func append(_ receipt: Receipt<[UInt8]>, unfinished: String? = nil, ignored: [String] = []) {
+    mutating func append(
+        _ receipt: Receipt<[UInt8]>, unfinished: CommandFlow.Unfinished? = nil, payment: Payment? = nil
+    ) {
         append(UInt8(ascii: "{"))
-        append(fieldsOf: receipt, unfinished: unfinished, ignored: ignored)
+        append(fieldsOf: receipt, unfinished: unfinished)
+        if let payment { append(payment) }
         append(UInt8(ascii: "}"))
     }
 
     /// Appends that body without its braces.
-    mutating func append(fieldsOf receipt: Receipt<[UInt8]>, unfinished: String?, ignored: [String]) {
+    mutating func append(fieldsOf receipt: Receipt<[UInt8]>, unfinished: CommandFlow.Unfinished?) {
         append(text: #""reply":"#)
         append(contentsOf: receipt.reply)
         // The fixed text has less than 64 bytes, and a kind's name needs no escaping.
@@ -331,14 +321,19 @@ extension [UInt8] {
             cursor.write(number: receipt.revision)
             cursor.write("}")
         }
+        if receipt.marks.expiresIn > 0 { append(text: #","expiresIn":"#, UInt64(receipt.marks.expiresIn)) }
         if let unfinished {
             append(text: #","unfinished":"#)
-            appendJSON(unfinished)
+            appendJSON(unfinished.reason)
+            if unfinished.isUndelivered { append(text: #","undelivered":true"#) }
         }
-        if !ignored.isEmpty {
-            append(text: #","ignored":"#)
-            append(contentsOf: JSONValue.array(ignored.map { .string($0) }).serialized())
-        }
+    }
+
+    /// Appends a further field of an object.
+    mutating func append(_ payment: Payment) {
+        guard let text = try? JSON.encode(payment) else { return }
+        append(text: #","payment":"#)
+        append(contentsOf: text)
     }
 }
 
@@ -351,7 +346,9 @@ extension Parameter {
         ["type": "object", "additionalProperties": .text])
 }
 
-private let queryResponses = Responses.read(.record(["reply": "{reply}", "revision": .count])).errors(413, 415)
+private let queryResponses = Responses.read(
+    .record(["reply": "{reply}", "revision": .count], optional: ["expiresIn": .count])
+).errors(413, 415)
 
 /// Begins a payload whose members are texts from a URL.
 private let urlPayloadPrefix = UInt8(ascii: "?")
@@ -389,13 +386,16 @@ private func queryFromBody(_ request: APIRequest) throws -> AnswerStep {
 struct QueryResult {
     var reply: JSONText
     var revision: UInt64
+    var expiresIn: UInt32 = 0
 
-    var answer: Answer { Answer(encoded: json(naming: "reply")) }
+    var answer: Answer { Answer(encoded: json(naming: "reply", expiresIn: expiresIn)) }
 
-    func json(naming name: StaticString) -> [UInt8] {
+    /// - Parameter expiresIn: not for a state, whose response must not change while its ETag stays the same.
+    func json(naming name: StaticString, expiresIn: UInt32 = 0) -> [UInt8] {
         JSON.object { json in
             json.member(name, reply)
             json.member("revision", revision)
+            if expiresIn > 0 { json.member("expiresIn", UInt64(expiresIn)) }
         }
     }
 }
@@ -403,7 +403,9 @@ struct QueryResult {
 extension QueryResult {
     init(_ response: Response) throws {
         switch response {
-        case .answered(let answered): self.init(reply: JSONText(checked: answered.value), revision: answered.revision)
+        case .answered(let answered):
+            self.init(
+                reply: JSONText(checked: answered.value), revision: answered.revision, expiresIn: response.expiresIn)
         case .failed(let failed): throw failed.failure
         case .committed, .refused, .document: throw GatewayError.unexpectedReply
         }

@@ -9,7 +9,7 @@ internal import HoldfastProtocol
 struct Payment: Encodable, Sendable {
     enum Outcome: String, Encodable, CaseIterable {
         case unpaid, paid
-        /// The key has paid for a call with other ledgers or signs.
+        /// The key has paid for a call with other ledgers or estimates.
         case otherCall = "other-call"
         /// A refusal is stored under the key, so no settlement can use it.
         case refused
@@ -35,23 +35,47 @@ struct PaymentCheck: Sendable {
     init?(_ request: AtomicRequest, of kind: KindNames.Names, _ fields: RequestFields) throws {
         guard let text = fields[.settlementKey] else { return nil }
         let commands = Set(request.parts.map(\.message.name))
-        isReservation = commands == ["reserve"]
-        key = try SettlementKey(text)
-        guard request.kind == Ledger.kind, isReservation || commands == ["settle"] else {
+        guard request.kind == Ledger.kind, commands == ["reserve"] || commands == ["settle"] else {
             throw GatewayError.malformed(
                 "a Settlement-Key is only for requests whose commands all reserve or all settle on ledgers; "
                     + "nothing happened")
         }
         // An application may have its own kind of that name.
         guard kind.code == Ledger.self else { return nil }
+        try self.init(text, isReservation: commands == ["reserve"], request.parts.map { ($0.id, $0.message.payload) })
+    }
+
+    /// The same for a single command. Any other command ignores the header, as a caller may send it with all requests.
+    @inline(__always)
+    init?(_ command: EntityCommand, of http: APIRequest) throws {
+        guard http.fields.contains(.settlementKey), let text = http.fields[.settlementKey],
+            ["reserve", "settle"].contains(command.name), http.kind.code == Ledger.self
+        else { return nil }
+        let part = (String(decoding: command.entity, as: UTF8.self), command.payload)
+        try self.init(text, isReservation: command.name == "reserve", [part])
+    }
+
+    private init(_ text: String, isReservation: Bool, _ parts: [(id: String, payload: [UInt8])]) throws {
+        self.isReservation = isReservation
+        key = try SettlementKey(text)
         struct Attempt: Decodable {
             var hold: String
             var by: Int64
         }
-        reservations = request.parts.map { part in
-            let attempt = try? JSON.decode(Attempt.self, from: part.message.payload)
+        reservations = parts.map { part in
+            let attempt = try? JSON.decode(Attempt.self, from: part.payload)
             // A settlement of 0 has no sign, so it may not show which call it belongs to.
             return (part.id, attempt.flatMap { $0.by == 0 ? nil : Ledger.Reserve(hold: $0.hold, by: $0.by) })
+        }
+    }
+
+    /// Whether the caller has to know of an earlier payment to act on this response.
+    func isNeeded(after response: Response) -> Bool {
+        switch response {
+        case .committed: isReservation
+        case .refused: true
+        case .failed(let failure): failure.failure.code == .conflict
+        case .answered, .document: false
         }
     }
 

@@ -167,10 +167,7 @@ private func listTimers(_ request: APIRequest) async throws -> Answer {
 extension APIRequest {
     /// The real time until the shard of the entity in the path reaches this time; 0 if it has.
     fileprivate func milliseconds(until end: Moment) async throws(Failure) -> Int64 {
-        var duration = responder.clocks.knownDuration(until: end, for: target.id, of: target.kind)
-        if duration == nil {
-            duration = await responder.clocks.duration(until: end, for: target.id, of: target.kind, timeout: timeout)
-        }
+        let duration = await responder.clocks.duration(until: end, for: target.id, of: target.kind, timeout: timeout)
         guard let duration else { throw Failure(.unavailable, "the shard's leader has not reported its time") }
         return max(0, Int64((duration / .milliseconds(1)).rounded(.up)))
     }

@@ -67,6 +67,7 @@ enum FieldMeanings {
             Where the command was recorded: its `shard`, and the `index` and Raft `term` of its log entry. The \
             receipt also has the entity's `revision` after the command.
             """,
+            "expiresIn": expiresIn,
         ],
         "{kind}-{query}-get": query,
         "{kind}-{query}": query,
@@ -133,7 +134,10 @@ enum FieldMeanings {
     private static let handler = "The effect handler's name, as `GET /v1/effects` shows it."
     private static let readModel = "The read model's name, as `GET /v1/projections` shows it."
     private static let revision = "The revision of the entity that was read. Each event increases it by one."
-    private static let query: KeyValuePairs<String, String> = ["reply": "The query's result.", "revision": revision]
+    private static let expiresIn = "The seconds until the entity's window ends, if one is running."
+    private static let query: KeyValuePairs<String, String> = [
+        "reply": "The query's result.", "revision": revision, "expiresIn": expiresIn,
+    ]
     private static let feed: KeyValuePairs<String, String> = [
         "events": """
         The events. Each has its entity's ID in `id`, its name in `type`, and its fields in `data`. `shard` and \

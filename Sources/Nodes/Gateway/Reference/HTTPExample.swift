@@ -24,7 +24,9 @@ struct HTTPExample {
             operation: "{kind}-{command}", caption: "Add 5 to the counter `alice`, with a limit of 8 per hour:",
             target: "/v1/entities/counter/alice/add", headers: ["Idempotency-Key: call-1"],
             body: #"{"by": 5, "max": 8, "expiresIn": 3600}"#,
-            response: #"{"reply": 5, "receipt": {"shard": "counter/1", "index": 2, "term": 2, "revision": 1}}"#),
+            response:
+                #"{"reply": 5, "receipt": {"shard": "counter/1", "index": 2, "term": 2, "revision": 1}, "expiresIn": 3600}"#
+        ),
         HTTPExample(
             operation: "{kind}-{command}", caption: "A second call would exceed the limit, so the counter refuses it:",
             target: "/v1/entities/counter/alice/add", headers: ["Idempotency-Key: call-2"],
@@ -42,11 +44,11 @@ struct HTTPExample {
         HTTPExample(
             operation: "{kind}-{query}-get", caption: "Ask for the balance:",
             target: "/v1/entities/counter/alice/balance",
-            response: #"{"reply": 5, "revision": 1}"#),
+            response: #"{"reply": 5, "revision": 1, "expiresIn": 3600}"#),
         HTTPExample(
             operation: "{kind}-{query}", caption: "Send the same query with a body:",
             target: "/v1/entities/counter/alice/balance", body: #"{}"#,
-            response: #"{"reply": 5, "revision": 1}"#),
+            response: #"{"reply": 5, "revision": 1, "expiresIn": 3600}"#),
         HTTPExample(
             operation: "{kind}-state", caption: "Read the whole state. The revision is the number of events so far:",
             target: "/v1/entities/counter/alice",
@@ -141,7 +143,7 @@ struct HTTPExample {
                         "receipt": {"shard": "counter/3", "index": 2, "term": 2, "revision": 1}
                       }
                     },
-                    {"status": 200, "body": {"reply": 5, "revision": 1}}
+                    {"status": 200, "body": {"reply": 5, "revision": 1, "expiresIn": 3600}}
                   ]
                 }
                 """),

@@ -13,7 +13,7 @@ enum BuiltInKinds {
     static func refinedSchema(of kind: any Entity.Type) -> EntitySchema {
         var schema = EntitySchema(kind)
         guard all.contains(where: { $0 == kind }) else { return schema }
-        for (position, command) in schema.commands.enumerated() where command.name != "increment" {
+        for (position, command) in schema.commands.enumerated() {
             var fields = limits
             if command.name == "reserve" {
                 fields["by"] = command.body["properties"]?["by"]?.adding("not", ["const": 0])
@@ -33,7 +33,7 @@ enum BuiltInKinds {
     private static let changesMax = JSONValue.integer(Int64(Ledger.Limit.changes))
     /// A schema counts characters, so a note or an ID can still have too many bytes.
     private static let limits: JSONObject = [
-        "expiresIn": .nullable(.integer(in: Counter.Add.expiryRange)),
+        "expiresIn": .nullable(.integer(in: LimitWindow.secondsRange)),
         "releaseIn": .nullable(.integer(in: Ledger.Limit.releaseIn)), "hold": hold,
         "note": .nullable(JSONValue.text.adding("maxLength", .integer(Int64(Ledger.Limit.noteBytes)))),
     ]

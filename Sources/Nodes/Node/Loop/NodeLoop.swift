@@ -493,7 +493,8 @@ extension NodeLoop: TransportDelegate {
     }
 
     func clientConnected(_ client: ConnectionID, hello: Hello) {
-        engine.clientConnected(ClientID(client.rawValue), name: transport.name(of: client))
+        engine.clientConnected(
+            ClientID(client.rawValue), name: transport.name(of: client), version: hello.versions.upperBound)
     }
 
     func received(_ frame: [UInt8], from client: ConnectionID) {

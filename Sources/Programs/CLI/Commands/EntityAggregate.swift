@@ -61,8 +61,6 @@ struct GroupOptions: ParsableArguments {
     var groupBy: String?
 }
 
-typealias CounterSum = BalanceSum<Counter>
-
 /// The command `sum` of a built-in kind.
 struct BalanceSum<Kind: Entity>: AsyncParsableCommand, ShowingCommand {
     static var configuration: CommandConfiguration {

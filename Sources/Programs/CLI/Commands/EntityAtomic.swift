@@ -1,7 +1,6 @@
 import ArgumentParser
 import Foundation
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
@@ -76,9 +75,6 @@ struct EntityAtomic: AsyncParsableCommand {
     private func send(_ request: AtomicRequest, _ connection: Cluster) async throws {
         let key = requestID ?? GeneratedKey.next()
         let command = request.command(key: try RequestID(key: key))
-        let code = Program.current.kinds.first { $0.kind == request.kind }
-        // This rejects a condition or a key inside the payload of `increment`, where it would have no effect.
-        let ignored = try IgnoredFields.of(request, key: requestID == nil ? nil : command.request, code: code)
         switch await connection.send(request, as: command, timeout: cluster.limit) {
         case .succeeded(let responses):
             let receipts = try responses.map { response in
@@ -87,12 +83,11 @@ struct EntityAtomic: AsyncParsableCommand {
                 }
                 return receipt
             }
-            for (position, (part, receipt)) in zip(request.parts, receipts).enumerated() {
+            for (part, receipt) in zip(request.parts, receipts) {
                 show(
                     EntityReport(
                         kind: request.kind, entity: part.id, reply: JSONText(checked: receipt.reply), requestID: key,
                         receipt: ReceiptLine(receipt)))
-                output.noteIgnored(ignored[position], by: part.id)
             }
             try await confirmMessages(of: request, receipts, key: key, connection)
         case .refused(let position, let refusal):

@@ -1,7 +1,6 @@
 public import ArgumentParser
 public import HoldfastEntities
 import HoldfastExpressions
-import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
@@ -53,19 +52,6 @@ struct EntitySend: AsyncParsableCommand {
             kind: entity.kind, entity: entity.id, reply: JSONText(checked: receipt.reply), requestID: request,
             receipt: ReceiptLine(receipt))
         output.show(report, text: String(decoding: receipt.reply, as: UTF8.self))
-        let code = Program.current.kinds.first { $0.kind == entity.kind }
-        output.noteIgnored(IgnoredFields.all(in: Array(payload.utf8), of: name, code: code), by: entity.id)
-    }
-}
-
-extension OutputOptions {
-    /// Warns on standard error about the fields of a command that had no effect.
-    func noteIgnored(_ fields: [String], by id: String) {
-        guard !fields.isEmpty else { return }
-        let names = fields.map { "“\($0)”" }.joined(separator: ", ")
-        StandardError.note(
-            Printable.text("the command to “\(id)” took effect, but these fields were ignored: \(names)."), asJSON: json
-        )
     }
 }
 
@@ -440,6 +426,8 @@ struct EntityReport: Encodable {
     var state: JSONText?
     var reply: JSONText?
     var revision: UInt64?
+    /// What the command's limit still allows.
+    var remaining: Int64?
     var requestID: String?
     var receipt: ReceiptLine?
 }
@@ -451,6 +439,8 @@ struct ReceiptLine: Encodable {
     var revision: UInt64
     /// True if the answer is the one to an earlier request with this id; otherwise absent.
     var replayed: Bool?
+    /// The seconds until the entity's window ends, if one is running.
+    var expiresIn: Int64?
 
     init<Reply>(_ receipt: Receipt<Reply>) {
         shard = receipt.shard.description
@@ -458,5 +448,6 @@ struct ReceiptLine: Encodable {
         term = receipt.term.rawValue
         revision = receipt.revision
         replayed = receipt.isReplayed ? true : nil
+        expiresIn = receipt.expiresIn?.components.seconds
     }
 }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastJSON
 import HoldfastLedger
 import HoldfastNode
@@ -14,12 +13,14 @@ struct LedgerCommand: AsyncParsableCommand {
         discussion: """
             To spend credits, add a negative amount, \
             and set the lowest allowed balance with --min. To use up a quota, add a positive amount, and set the \
-            quota with --max. A refusal has exit code 65, and changes nothing. To load a file, use \
-            `entity load ledger`.
+            quota with --max. Both limits count the open holds. A refusal has exit code 65, and changes nothing. \
+            To load a file, use `entity load ledger`.
             """,
         subcommands: [
-            LedgerAdd.self, LedgerReserve.self, LedgerSettle.self, LedgerRelease.self, LedgerBalance.self,
-            LedgerHolds.self, BalanceSum<Ledger>.self, LedgerStatement.self,
+            LedgerAdd.self, LedgerIncrement.self, LedgerReserve.self, LedgerSettle.self, LedgerRelease.self,
+            LedgerBalance.self,
+            LedgerHolds.self, BalanceGet<Ledger>.self, BalanceTTL<Ledger>.self, BalanceList<Ledger>.self,
+            BalanceSum<Ledger>.self, BalanceHistory<Ledger>.self, LedgerStatement.self,
         ])
 }
 
@@ -29,27 +30,40 @@ struct LedgerAdd: AsyncParsableCommand {
         abstract: "Add an amount to a ledger's balance.",
         discussion: #"A transfer: ledger add credit:@acme --by -50 --min 0 --also '{"id": "credit:@zeta", "by": 50}'"#)
 
+    @OptionGroup var addition: LedgerAddition
+
+    func run() async throws {
+        guard let amount = addition.amount.value else {
+            throw CommandFailure.usage("give the amount after the ID, or with --by. Nothing was done.")
+        }
+        try await addition.send(amount)
+    }
+}
+
+struct LedgerIncrement: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "increment", abstract: "Add to a ledger as `add` does, but add 1 without an amount.")
+
+    @OptionGroup var addition: LedgerAddition
+
+    func run() async throws { try await addition.send(addition.amount.value ?? 1) }
+}
+
+struct LedgerAddition: ParsableArguments {
     @OptionGroup var ledger: LedgerArgument
-
-    @Option(
-        parsing: .unconditional, help: ArgumentHelp("How much to add; may be negative.", valueName: "n"),
-        transform: WholeNumber.option)
-    var by: Int64
-
-    @OptionGroup var limits: LedgerLimits
+    @OptionGroup var amount: AmountOptions
+    @OptionGroup var limits: LimitOptions
     @OptionGroup var reason: LedgerNote
     @OptionGroup var changes: LedgerChanges
     @OptionGroup var sender: LedgerSender
 
-    func run() async throws {
-        let isReversedTransfer = by > 0 && limits.min != nil && changes.also.contains { $0.by < 0 }
-        if isReversedTransfer {
-            StandardError.line("--min has no effect: --by is positive, and the changes of --also have no limits.")
+    func send(_ by: Int64) async throws {
+        let command = Ledger.Add(
+            by: by, min: limits.min, max: limits.max, expiresIn: limits.expiresIn, per: limits.per, note: reason.note,
+            also: changes.list)
+        try await sender.send(command, to: ledger.id, within: limits.limit(for: by), waits: changes.list != nil) {
+            $0.text
         }
-        let command = Ledger.Add(by: by, min: limits.min, max: limits.max, note: reason.note, also: changes.list)
-        try await sender.send(command, to: ledger.id, waits: changes.list != nil) { $0.text }
-        guard !isReversedTransfer else { return }
-        sender.output.noteIgnored(IgnoredFields.idleLimit(by: by, min: limits.min, max: limits.max), by: ledger.id)
     }
 }
 
@@ -68,7 +82,7 @@ struct LedgerReserve: AsyncParsableCommand {
         transform: WholeNumber.option)
     var by: Int64
 
-    @OptionGroup var limits: LedgerLimits
+    @OptionGroup var limits: LimitOptions
 
     @Option(
         number: "The hold expires after this many seconds. Default: \(Ledger.Limit.defaultReleaseIn).",
@@ -80,8 +94,9 @@ struct LedgerReserve: AsyncParsableCommand {
 
     func run() async throws {
         let command = Ledger.Reserve(
-            hold: hold.name, by: by, min: limits.min, max: limits.max, releaseIn: releaseIn, note: reason.note)
-        try await sender.send(command, to: ledger.id) {
+            hold: hold.name, by: by, min: limits.min, max: limits.max, expiresIn: limits.expiresIn, per: limits.per,
+            releaseIn: releaseIn, note: reason.note)
+        try await sender.send(command, to: ledger.id, within: limits.limit(for: by)) {
             figuresText($0.balance, $0.held, $0.available) + ", until \($0.until.iso8601)"
         }
     }
@@ -148,24 +163,6 @@ struct HoldArgument: ParsableArguments {
     var name: String
 }
 
-struct LedgerLimits: ParsableArguments {
-    @Option(
-        parsing: .unconditional,
-        help: ArgumentHelp(
-            "Refuse a negative amount if the balance, including open holds, would end up below this limit.",
-            valueName: "n"),
-        transform: WholeNumber.option)
-    var min: Int64?
-
-    @Option(
-        parsing: .unconditional,
-        help: ArgumentHelp(
-            "Refuse a positive amount if the balance, including open holds, would end up above this limit.",
-            valueName: "n"),
-        transform: WholeNumber.option)
-    var max: Int64?
-}
-
 struct LedgerNote: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -202,22 +199,26 @@ struct LedgerSender: ParsableArguments {
 
     /// Prints the reply.
     /// - Parameter waits: for the command's further changes.
-    func send<C: Command<Ledger>>(_ command: C, to id: String, waits: Bool = false, text: (C.Reply) -> String)
+    func send<C: Command<Ledger>>(
+        _ command: C, to id: String, within limit: Limit = Limit(), waits: Bool = false, text: (C.Reply) -> String
+    )
         async throws
     {
         let request = options.makeRequestID()
         let timeout = cluster.limit
-        try await cluster.withLedger(id) { ledger, cluster in
-            let receipt: Receipt<C.Reply>
-            do throws(CommandError<C.Refusal>) {
-                receipt = try await ledger.send(command, requestID: request, ifRevision: options.revision)
-            } catch {
-                throw CommandFailure(error, requestID: request)
-            }
+        try await cluster.withLedger(id) { _, cluster in
+            let receipt = try await cluster.send(
+                command, to: id, key: request, ifRevision: options.revision, timeout: timeout)
+            let reply = try JSON.encode(receipt.reply)
+            // Every reply has the three figures.
+            let figures = try JSON.decode(Ledger.Figures.self, from: reply)
+            let remaining = limit.remaining(at: figures.balance, held: figures.held, available: figures.available)
             let report = EntityReport(
-                kind: Ledger.kind, entity: id, reply: JSONText(checked: try JSON.encode(receipt.reply)),
-                requestID: request, receipt: ReceiptLine(receipt))
-            output.show(report, text: text(receipt.reply))
+                kind: Ledger.kind, entity: id, reply: JSONText(checked: reply), remaining: remaining,
+                requestID: request,
+                receipt: ReceiptLine(receipt))
+            let window = report.receipt?.expiresIn.map { "; " + windowText(remaining: remaining, seconds: $0) }
+            output.show(report, text: text(receipt.reply) + (window ?? ""))
             guard waits else { return }
             let refusals: String?
             do throws(Failure) {
@@ -244,12 +245,7 @@ extension ClusterOptions {
     func withLedger(_ id: String, _ body: (EntityReference<Ledger>, Cluster) async throws -> Void) async throws {
         let entity = try EntityID(id)
         try await withCluster { cluster in
-            try await cluster.waitForKind(Ledger.kind, timeout: limit)
-            guard try await cluster.hasBuiltInLedgers(asking: id, timeout: limit) else {
-                throw CommandFailure.usage(
-                    "the cluster's kind “ledger” is an application's own; use `holdfast entity`. Nothing was done.")
-            }
-            try await body(try await cluster.entities(Ledger.self, timeout: limit)[entity], cluster)
+            try await body(try await Ledger.entities(in: cluster, asking: id, timeout: limit)[entity], cluster)
         }
     }
 }

@@ -123,7 +123,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
             String(repeating: " ", count: max(0, width - text.count))
         }
         let cells = [
-            blanks(revision, 8) + revision, time + blanks(time, 24), type + blanks(type, 11), blanks(by, 10) + by,
+            blanks(revision, 8) + revision, time + blanks(time, 24), type + blanks(type, 13), blanks(by, 10) + by,
             blanks(balance, 10) + balance,
         ]
         return (cells + (why.isEmpty ? [] : [why])).joined(separator: "  ")
@@ -154,6 +154,8 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
             return (by, balance, ["holds that ran out by \(through.iso8601)"])
         case .undelivered(let by, let balance, let revision, let change, let reason):
             return (by, balance, ["\(change.id) has refused \(change.by) of revision \(revision): \(reason)"])
+        case .windowStarted(let by, let balance, let until, _, _): return (by, balance, ["until \(until.iso8601)"])
+        case .windowEnded(let by, let balance): return (by, balance, [])
         }
     }
 }

@@ -182,7 +182,7 @@ struct ShellInterpreter {
         do {
             let receipt = try await counter(id).send(Counter.Increment(by: amount), requestID: requestID)
             output.show(["balance": receipt.reply], text: "\(receipt.reply)")
-        } catch let error as CommandError<Counter.Overflow> {
+        } catch let error as CommandError<Counter.OutOfRange> {
             throw CommandFailure(error, requestID: requestID)
         }
     }

@@ -66,7 +66,7 @@ struct TransferCaller: Sendable {
         let key = RequestID.key(Array(name.utf8))
         let changes = [(account: receiver, by: amount), (account: sender, by: -amount)]
         let parts = changes.map { [number] in
-            Self.part($0.account, of: number, "add", #"{"by":\#($0.by),"min":\#(Self.balanceMin)}"#)
+            Self.part($0.account, of: number, "add", #"{"by":\#($0.by),"min":\#(Self.balanceMin),"max":\#(Int64.max)}"#)
         }
         let request = try AtomicRequest(kind: Counter.kind, parts)
         let response = AtomicResponse(try await send(.command(request.command(key: key))), to: request)

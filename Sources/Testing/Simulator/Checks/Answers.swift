@@ -113,7 +113,7 @@ extension Simulation {
             return finish(number, operation, .ok(0), answer: unrecorded(operation, .refused(json: refused.json)))
         }
         guard !operation.isConflict || isRolledBack(operation.entity),
-            let overflow = try? JSON.decode(Counter.Overflow.self, from: refused.json)
+            let overflow = try? JSON.decode(Counter.OutOfRange.self, from: refused.json)
         else {
             return fail("caller \(number) was refused: \(refused.message)")
         }

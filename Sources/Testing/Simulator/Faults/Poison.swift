@@ -42,7 +42,11 @@ final class Poison {
     /// What the crash guard knows it by.
     var payload: [UInt8] { atomic?.query.payload ?? json }
 
-    private var json: [UInt8] { Array((isCommand ? #"{"by":1,"poison":\#(number)}"# : #"{"poison":\#(number)}"#).utf8) }
+    /// A valid payload, which only its white space tells from others.
+    private var json: [UInt8] {
+        Array(((isCommand ? #"{"by":1}"# : "{}") + Self.mark + String(repeating: " ", count: number)).utf8)
+    }
+    static let mark = String(repeating: "\t", count: 6)
 
     /// Sends it to the last of these entities, together with harmless parts for the others.
     func makeAtomic(_ kind: String, _ ids: [[UInt8]]) {
@@ -82,7 +86,7 @@ final class PoisonRecorder: ExecutionRecorder {
         _ step: Execution.Step, kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?
     ) {
         begun = nil
-        guard payload.text.contains("poison") else { return }
+        guard payload.text.contains(Poison.mark) else { return }
         begun = LastExecution(
             Execution(step, kind: kind, entity: entity, name: name, payload: Execution.digest(payload)),
             request: request)

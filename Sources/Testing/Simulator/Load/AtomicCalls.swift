@@ -37,7 +37,8 @@ extension Simulation {
         let amounts = ids.dropLast().map { _ in Int.random(in: -9...9, using: &generator) }
         return zip(ids, amounts + [-amounts.reduce(0, +)]).map { id, amount in
             AtomicRequest.Part(
-                entity: id, EncodedMessage(name: "add", payload: Array(#"{"by":\#(amount),"min":-15}"#.utf8)))
+                entity: id,
+                EncodedMessage(name: "add", payload: Array(#"{"by":\#(amount),"min":-15,"max":\#(Int64.max)}"#.utf8)))
         }
     }
 

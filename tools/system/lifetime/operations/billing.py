@@ -24,6 +24,8 @@ class Payer:
         self.life = life
         self.tag = f"@payer{life.customers.number()}-"
         self.credit = f"credit:{self.tag}"
+        # It has a window, so refunds and bills leave it alone.
+        self.calls = f"calls:{self.tag}"
         self.rate = Entity("counter", f"rate:{self.tag}")
         # By month.
         self.bills = Counter[str]()
@@ -59,11 +61,13 @@ class Payer:
         self.attempt()
         # A restore may bring the hold back, and it must run out before the life ends. It can still be settled late.
         hold = {"hold": f"attempt~{call}~1", "releaseIn": 2}
-        self._send("reserve", {ledger: {**hold, "by": by} for ledger, by in self._amounts(day, ESTIMATE).items()}, 200)
+        payloads = {ledger: {**hold, "by": by} for ledger, by in self._amounts(day, ESTIMATE).items()}
+        self._send("reserve", payloads | {self.calls: {**hold, "by": 1, "max": CREDITS, "expiresIn": 1}}, 200)
         return call
 
     def settle(self, call: str, day: str, cost: int, status: int) -> None:
         payloads = {ledger: {"hold": f"attempt~{call}~1", "by": by} for ledger, by in self._amounts(day, cost).items()}
+        payloads[self.calls] = {"hold": f"attempt~{call}~1", "by": 1}
         self._send("settle", payloads, status, key=f"settle:{call}")
 
     def give_up(self, call: str, day: str) -> None:
@@ -86,6 +90,13 @@ class Payer:
         expected[self.credit] = CREDITS - self.bills.total()
         found = {prefix: self.life.cluster.look("ledger sum", "--prefix", prefix).json["sum"] for prefix in expected}
         self.life.judge.expect("bills", found == expected, f"the sums must be {expected}, and are {found}")
+
+        def problem() -> str | None:
+            look = self.life.cluster.look
+            found = (look("ledger ttl", self.calls).json["ttl"], look("ledger get", self.calls).json["value"])
+            return f"the window of {self.calls} has not ended: {found}" if found != (None, 0) else None
+
+        self.life.judge.eventually("bills", problem)
 
 
 def _leave_during_a_call(life: Life, payer: Payer) -> None:
@@ -142,7 +153,7 @@ def _leave_after_a_restore(life: Life, payer: Payer, gone: Payer, early: Backup,
 
 def serve_two_payers(life: Life) -> None:
     """One is erased after its bills. The other one gets credits by mistake, and is erased after a restore."""
-    if not life.cluster.has_tags:
+    if not (life.cluster.has_tags and life.cluster.is_upgraded):
         return
     take_backup(life)
     early, leaving, staying = life.backups[-1], Payer(life), Payer(life)
