@@ -29,7 +29,7 @@ function holdfastJobs() {
       const work = (hold) => {
         hold.cost = 37;
       };
-      return client.reserve(estimates, work, { key, atomic: true });
+      return client.reserve(estimates, work, { key });
     },
   };
 }

@@ -33,7 +33,7 @@ def holdfast_jobs(url: str, is_async: bool) -> Jobs:
 
     def reservation(customer: int, key: str) -> Any:
         quotas = {f"{name}:@{customer}": {"by": 100, "max": LIMIT} for name in ("org", "user")}
-        return client.reserve({f"credit:@{customer}": {"by": -100, "min": -LIMIT}, **quotas}, key=key, atomic=True)
+        return client.reserve({f"credit:@{customer}": {"by": -100, "min": -LIMIT}, **quotas}, key=key)
 
     def paid(customer: int, key: str) -> None:
         with reservation(customer, key) as hold:

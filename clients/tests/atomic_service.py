@@ -31,7 +31,7 @@ async def chat(
         f"quota:@{org}:{user}:{day:%Y-%m}": {"by": 100, "max": 500},
     }
     try:
-        async with client.reserve(estimates, key=call, atomic=True, release_in=10) as hold:
+        async with client.reserve(estimates, key=call, release_in=10) as hold:
             answer, cost = await ask_model(prompt)
             hold.cost = cost
     except Refused as refused:

@@ -62,8 +62,10 @@ class Driver:
         options = call.get("options", {})
         match call["call"]:
             case "client":
-                if IS_ASYNC and self.client:
-                    await self.client.aclose()
+                if self.client:
+                    # An earlier case may have left a settlement to its mock.
+                    self.client._resender.steps.clear()
+                    await run(self.client.close)
                 self.client = (holdfast.AsyncClient if IS_ASYNC else holdfast.Client)(call["urls"], **options)
             case "add":
                 return await run(lambda: self.client.counter(call["id"]).add(call["body"], **options))
@@ -87,7 +89,17 @@ class Driver:
                     self.client.counter(each["id"]).prepare.add(each["body"], **each["options"])
                     for each in call["commands"]
                 ] or self.prepared
-                return [self.describe(result) for result in await run(lambda: self.client.batch(self.prepared))]
+                try:
+                    results = await run(lambda: self.client.batch(self.prepared))
+                    assert all(isinstance(each, (holdfast.Receipt, holdfast.Refused)) for each in results)
+                except holdfast.IncompleteBatch as error:
+                    results = pickle.loads(pickle.dumps(error)).results
+                    assert not all(isinstance(each, (holdfast.Receipt, holdfast.Refused)) for each in results)
+                return [self.describe(result) for result in results]
+            case "transfer":
+                return (await run(lambda: self.client.ledger(call["id"]).add(call["body"], **options))).reply["balance"]
+            case "close":
+                await run(self.client.close)
             case "atomic":
                 requests = [
                     getattr(self.client.counter(each["id"]).prepare, each["call"])(each.get("body"), **each["options"])
@@ -98,6 +110,8 @@ class Driver:
                 return await asyncio.gather(*map(self.outcome, call["commands"]))
             case "reserve":
                 self.hold = await run(lambda: self.client.open_reservation(call["estimates"], **options))
+                for each in call["commands"]:
+                    await self.perform(each)
             case "block":
                 async with contextlib.AsyncExitStack() as stack:
                     block = self.client.reserve(call["estimates"], **options)
@@ -112,8 +126,9 @@ class Driver:
             case "fail":
                 raise ValueError("the work has failed")
             case "receipt":
-                receipt = self.hold.receipt
-                return receipt and [receipt.reply["balance"], "unfinished" if receipt.unfinished else "finished"]
+                return self.hold.receipt and self.hold.receipt.reply["balance"]
+            case "standing":
+                return [self.hold[options["id"]].remaining, self.hold[options["id"]].expires_in is not None]
             case "settle" | "release":
                 await run(getattr(self.hold, call["call"]))
             case "assign":

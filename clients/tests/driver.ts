@@ -4,6 +4,7 @@ import {
   Client,
   type CounterAdd,
   HoldfastError,
+  IncompleteBatch,
   isRefused,
   type LedgerEstimate,
   type LedgerReservation,
@@ -11,6 +12,7 @@ import {
   OutcomeUnknown,
   type Prepared,
   type Receipt,
+  Refused,
 } from "holdfast";
 
 declare const process: { argv: [string, string, "fetch" | "node:http"]; stdin: AsyncIterable<Uint8Array> };
@@ -107,6 +109,8 @@ async function perform(call: Call): Promise<unknown> {
   const options = optionsOf(call);
   switch (call.call) {
     case "client":
+      // An earlier case may have left a settlement to its mock.
+      Object(client)._caller?.resender.steps.clear();
       client = new Client(call.urls, { ...options, transport: process.argv[2] });
       return null;
     case "add":
@@ -129,11 +133,24 @@ async function perform(call: Call): Promise<unknown> {
       return members(client.counter.events(options), "id");
     case "follow":
       return members(client.counter.follow(options), "id", 2);
-    case "batch":
+    case "batch": {
       if (call.commands.length > 0) {
         prepared = call.commands.map((each) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
       }
-      return (await client.batch(prepared)).map(describe);
+      const ended = await client.batch(prepared).catch((error: unknown) => error);
+      const results = (ended instanceof IncompleteBatch ? ended.results : ended) as Array<
+        Receipt<number> | HoldfastError
+      >;
+      const isComplete = results.every((each) => each instanceof Refused || !(each instanceof HoldfastError));
+      if (isComplete === ended instanceof IncompleteBatch)
+        throw new Error("it throws if and only if a request has failed");
+      return results.map(describe);
+    }
+    case "transfer":
+      return (await client.ledger(call.id).add(call.body, options)).reply.balance;
+    case "close":
+      await client.close();
+      return null;
     case "atomic": {
       const requests = call.commands.map((each) => {
         const { prepare } = client.counter(each.id);
@@ -145,6 +162,7 @@ async function perform(call: Call): Promise<unknown> {
       return Promise.all(call.commands.map(outcome));
     case "reserve":
       hold = await client.openReservation(call.estimates, options);
+      for (const each of call.commands) await perform(each);
       return null;
     case "block": {
       const work = async (opened: LedgerReservation) => {
@@ -157,7 +175,11 @@ async function perform(call: Call): Promise<unknown> {
     case "fail":
       throw new RangeError("the work has failed");
     case "receipt":
-      return hold.receipt ? [hold.receipt.reply.balance, hold.receipt.unfinished ? "unfinished" : "finished"] : null;
+      return hold.receipt?.reply.balance ?? null;
+    case "standing": {
+      const { remaining = null, expiresIn } = hold.get(Object(options).id);
+      return [remaining, expiresIn !== undefined];
+    }
     case "settle":
     case "release":
       await hold[call.call]();

@@ -103,6 +103,11 @@ def add(body: Any = None, id: Any = "a", **options: Any) -> Call:
     return {"call": "add", "id": id, "body": body or {"by": 1}, "options": options}
 
 
+def transfer(id: str, also: dict[str, Any], **options: Any) -> Call:
+    """Takes 1 from a ledger, and gives its balance."""
+    return {"call": "transfer", "id": id, "body": {"by": -1, "also": [also]}, "options": options}
+
+
 def entity(call: str, id: Any = "a", **options: Any) -> Call:
     """`balance`, `state`, `history` or `erase`."""
     return {"call": call, "id": id, "options": options}
@@ -114,7 +119,7 @@ def kind(call: str, **options: Any) -> Call:
 
 
 def batch(*commands: Call) -> Call:
-    """Prepares and sends the commands; without any, sends the same objects again."""
+    """Prepares and sends the commands; without any, sends the same objects again. Always gives all results."""
     return {"call": "batch", "commands": commands}
 
 
@@ -129,20 +134,26 @@ def together(*calls: Call) -> Call:
 
 
 def reserve(*ids: str, **options: Any) -> Call:
-    """Opens a reservation of 100 credits on each ledger."""
-    return {"call": "reserve", "estimates": {id: {"by": -100, "min": 0} for id in ids}, "options": options}
+    """Opens a reservation of 100 credits on each ledger, and sets that cost."""
+    return opened({id: {"by": -100, "min": 0} for id in ids}, **options)
+
+
+def opened(estimates: dict[str, Any], **options: Any) -> Call:
+    cost = {id: abs(estimate["by"]) for id, estimate in estimates.items()}
+    return {"call": "reserve", "estimates": estimates, "commands": [hold("assign", cost=cost)], "options": options}
 
 
 def block(estimates: dict[str, Any], *work: Call, **options: Any) -> Call:
-    """Makes the calls of `work` in a `reserve` block, and gives the reservation's final state."""
-    return {"call": "block", "estimates": estimates, "commands": work, "options": {"wait": 60, **options}}
+    """Sets the estimates as the cost in a `reserve` block, makes the calls of `work`, and gives the final state."""
+    call = opened(estimates, **options)
+    return call | {"call": "block", "commands": [*call["commands"], *work]}
 
 
 def hold(call: str, **members: Any) -> Call:
     """For the last reservation: `settle`, `release`, `assign` the members, `append` to `also`, or get its `status`.
 
     `count` adds 1 to the cost of the ledger "a", in place. `fail` raises an exception. `receipt` gives the balance
-    in the receipt, and whether the other ledgers have finished.
+    in the receipt. `standing` gives what remains of the limit of the ledger `id`, and whether its window is running.
     """
     return {"call": call, "options": members}
 

@@ -49,6 +49,8 @@ class Seen:
         """The command and its entities, as "release a b"."""
         if self.path == "/v1/batch":
             return " ".join([self.body["requests"][0].get("command", "look up"), *self.ids])
+        if self.path.startswith("/v1/atomic"):
+            return " ".join([self.body["commands"][0]["command"], *(each["id"] for each in self.body["commands"])])
         *_, id, command = self.path.partition("?")[0].split("/")
         return f"{command} {id}"
 
@@ -175,6 +177,8 @@ def ok(exchange: Exchange) -> None:
     """What a node says if all is well. The members serve every kind of call."""
     if exchange.path == "/v1/batch":
         return exchange.send(200, {"results": [{"status": 200, "body": RECEIPT} for _ in exchange.seen.ids]})
+    if exchange.path.startswith("/v1/atomic"):
+        return exchange.send(200, {"results": [RECEIPT for _ in exchange.seen.body["commands"]]})
     reads = {"state": {"balance": 1}, "revision": 1, "count": 1, "entities": [], "next": None}
     return exchange.send(200, reads if exchange.command == "GET" else RECEIPT)
 

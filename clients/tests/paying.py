@@ -47,7 +47,7 @@ def call(number: int, port: int) -> None:
             status = connection.getresponse().status
     if number % 10 == 0:
         with contextlib.suppress(Refused):
-            client.ledger(f"credit:{org}").add(
+            client.ledger(f"credit:@{org}").add(
                 {"by": -5, "min": 0, "also": [{"id": "credit:fund", "by": 5}]}, key=f"gift-{number}"
             )
     with ANSWERS.open("a") as file:
@@ -56,7 +56,7 @@ def call(number: int, port: int) -> None:
 
 def call_all(port: int) -> None:
     for org, amount in CREDITS.items():
-        client.ledger(f"credit:{org}").add({"by": amount}, key="top-up")
+        client.ledger(f"credit:@{org}").add({"by": amount}, key="top-up")
     with ThreadPoolExecutor(8) as threads:
         list(threads.map(lambda number: call(number, port), sorted(set(range(CALLS)) - set(answers()))))
 
@@ -94,7 +94,7 @@ def check() -> None:
     assert len(statuses) == CALLS and set(statuses.values()) == {200, 402, 502}
     total = 0
     for org in CREDITS:
-        charges = [event for event in histories[f"credit:{org}"] if event["type"] == "settled"]
+        charges = [event for event in histories[f"credit:@{org}"] if event["type"] == "settled"]
         costs = {int(event["requestID"].removeprefix("settle:call-")): -event["data"]["by"] for event in charges}
         assert len(costs) == len(charges), f"a call of {org} was charged twice"
         assert all(cost == len(parts(number)[2]) > 0 for number, cost in costs.items())
@@ -102,8 +102,8 @@ def check() -> None:
         assert served == set(costs), served ^ set(costs)
         spent = sum(costs.values())
         assert client.counter.aggregate(sum="balance", prefix=f"usage:{org}:")["sum"] == spent
-        assert client.ledger.aggregate(sum="balance", prefix=f"quota:{org}:user")["sum"] == spent
-        assert client.ledger.aggregate(sum="balance", prefix=f"quota:{org}:2")["sum"] == spent
+        assert client.ledger.aggregate(sum="balance", prefix=f"quota:@{org}:user")["sum"] == spent
+        assert client.ledger.aggregate(sum="balance", prefix=f"quota:@{org}:2")["sum"] == spent
         total += spent
     assert client.ledger.aggregate(sum="balance", prefix="credit:")["sum"] == sum(CREDITS.values()) - total
     print(f"{total} credits spent; answers {dict(collections.Counter(statuses.values()))}; events {dict(types)}")

@@ -104,7 +104,7 @@ def test_a_receipt_is_never_compared_in_silence(url: str) -> None:
         const figures = await client.ledger("compared:@javascript").add({ by: 4 });
         assert.throws(() => figures > 3, TypeError);
         assert.equal(`${figures}` + figures, "[object Object][object Object]");"""
-    assert "cannot be compared" in javascript(program, url)
+    javascript(program, url)
     with Client(url) as client:
         counter = client.counter("compared:@python")
         receipt: Any = counter.increment(key="k")
@@ -131,23 +131,10 @@ def test_a_history_goes_on_after_the_revision_in_its_error(url: str) -> None:
     assert javascript(program, url) == "410 3\n"
 
 
-def test_javascript_keeps_the_calls_that_drop_nothing() -> None:
-    program = """
-        const [job, page] = [{ key: "k", min: 0, id: 7 }, { prefix: "a", limit: 10 }];
-        await client.ledger("a").add({ by: -1, min: job.min }, job);
-        await client.counter.aggregate(page);
-        await new Client(url, { limit: 100, ttl: 60 }).counter("a").balance(undefined, { key: "k" });
-        await client.batch(["a"].map(client.counter).map((each) => each.prepare.get()));"""
-    script = mocks.Script([mocks.ok])
-    with mocks.running(["mock"], script) as [url]:
-        javascript(program, url)
-    assert (len(script.seen), script.seen[0].key, script.seen[0].body) == (4, "k", {"by": -1, "min": 0})
-
-
-def test_python_says_that_it_sends_no_password(caplog: pytest.LogCaptureFixture) -> None:
-    with mocks.running(["mock"], mocks.Script([mocks.ok])) as [url]:
-        assert Client(url.replace("//", "//user:secret@") + "/?a=b").counter("a").balance() == 1
-    assert "are not sent" in caplog.text and "secret" not in caplog.text
+def test_python_refuses_a_url_with_a_password() -> None:
+    with pytest.raises(ValueError, match="no user, password") as raised:
+        Client("http://user:secret@127.0.0.1:1")
+    assert "secret" not in str(raised.value)
 
 
 def test_parameters_are_sent_as_their_types_are_stored() -> None:
@@ -173,8 +160,9 @@ def test_javascript_sends_what_has_a_meaning_in_json() -> None:
         const id = { toString: () => "id", toJSON: () => "id" };
         const counter = client.counter(id);
         await counter.add({ by: 1, max: Infinity, min: -Infinity, expiresIn: Infinity }, { key: Buffer.from("k") });
-        await counter.add({ by: 1, method() {}, list: [undefined], map: new Map() }, false);
-        await client.batch([counter.prepare.add({ by: 1 }, { key: id, ifRevision: null, waitSeconds: 0 })]);
+        await counter.add({ by: 1, list: [undefined], map: new Map() }, false);
+        await assert.rejects(counter.add({ by: 1, method() {} }), RangeError);
+        await client.batch([counter.prepare.add({ by: 1 }, { key: id, ifRevision: null })]);
         await client.counter.aggregate({ where: false });
         await assert.rejects(counter.add({ by: 1, max: -Infinity }), RangeError);
         await assert.rejects(counter.add({ by: 1, expiresIn: -Infinity }), RangeError);
@@ -182,7 +170,7 @@ def test_javascript_sends_what_has_a_meaning_in_json() -> None:
         assert.throws(() => new Client(url.replace("//", "//user:secret@")), RangeError);"""
     script = mocks.Script([mocks.ok])
     with mocks.running(["mock"], script) as [url]:
-        assert "“method” is a function" in javascript(program, url)
+        javascript(program, url)
     unlimited, odd, batch, total = script.seen
     assert (unlimited.path, unlimited.key) == ("/v1/entities/counter/id/add", "k")
     assert unlimited.body == {"by": 1, "max": None, "min": None, "expiresIn": None}
@@ -208,7 +196,7 @@ def test_python_takes_whole_numbers_of_any_type(five: Any) -> None:
         with pytest.raises(ValueError):
             hold.cost = five / 2
         hold.cost = five
-    assert script.seen[0].body["requests"][0]["payload"]["by"] == -10
+    assert script.seen[0].body["by"] == -10
     assert b'"by": -5,' in script.seen[1].text
 
 
@@ -217,8 +205,8 @@ def test_a_node_takes_them_as_amounts_and_limits(url: str, five: Any) -> None:
     id = str(uuid.uuid4())
     with Client(url) as client:
         assert client.counter(id).add({"by": five, "max": five}).reply == 5
-        with client.reserve({id: {"by": -five, "min": -five}}, release_in=100 * five, strict=True):
-            pass
+        with client.reserve({id: {"by": -five, "min": -five}}, release_in=100 * five, strict=True) as hold:
+            hold.cost = five
         assert client.ledger(id).balance()["balance"] == -5
 
 
@@ -234,18 +222,30 @@ def test_javascript_sends_bigints_exactly() -> None:
     program = """
         await client.reserve({ a: { by: -10n } }, (hold) => { hold.cost = 5n; });
         await client.reserve({ a: { by: -10n } }, (hold) => { hold.cost = 2n ** 53n + 1n; });
-        await client.counter("a").add({ by: 2 ** 53 });"""
+        await assert.rejects(client.counter("a").add({ by: 2 ** 53 }), /pass a bigint/);"""
     script = mocks.Script([mocks.ok])
     with mocks.running(["mock"], script) as [url]:
-        assert javascript(program, url).count("may be rounded") == 1
+        javascript(program, url)
     assert script.seen[3].body["by"] == -(2**53 + 1)
-    assert (script.seen[0].body["requests"][0]["payload"]["by"], script.seen[1].body["by"]) == (-10, -5)
+    assert (script.seen[0].body["by"], script.seen[1].body["by"]) == (-10, -5)
 
 
-@pytest.mark.parametrize(("balance", "warnings"), [(2**53 - 1, 0), (2**53 + 1, 1), (-(2**63), 1)])
-def test_javascript_warns_once_of_rounded_integers(balance: int, warnings: int) -> None:
-    with mocks.running(["mock"], mocks.Script([lambda exchange: exchange.send(200, {"reply": balance})])) as [url]:
-        assert javascript('await client.counter("a").balance();' * 2, url).count("rounds integers") == warnings
+def test_javascript_never_rounds(url: str) -> None:
+    program = """
+        const counter = client.counter("large:@js");
+        const [read, changed] = [{ code: "inexact-integer" }, { code: "inexact-integer", message: /took effect/ }];
+        assert.equal((await counter.add(Number.MAX_SAFE_INTEGER)).reply, Number.MAX_SAFE_INTEGER);
+        await assert.rejects(counter.add(2), changed);
+        await assert.rejects(client.atomic([counter.prepare.add(0)]), changed);
+        const requests = [counter.prepare.add(0), client.counter("small").prepare.get()];
+        const { results } = await client.batch(requests).catch((error) => error);
+        assert.deepEqual([results[0].code, results[1]], ["inexact-integer", 0]);
+        const options = { tag: "@js" };
+        const reads = [counter.get(), counter.state(), counter.events().next()];
+        reads.push(client.counter.entities(options).next());
+        await Promise.all(reads.map((call) => assert.rejects(call, read)));
+        await new Client(url, { exactIntegers: true }).counter("large:@js").erase();"""
+    javascript(program, url)
 
 
 def test_javascript_reads_integers_exactly_if_asked(url: str) -> None:

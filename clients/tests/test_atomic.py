@@ -9,8 +9,8 @@ import pytest
 from conftest import Clients
 from drivers import ERROR_KEY, NO_KEY, Call, Driver, add, atomic, client, entity, hold, javascript, reserve
 from holdfast import Client, LedgerAddReply, LedgerReserveReply, Refused
-from mocks import LATER, Answer, error
-from test_reservations import DELAY, DOWN, perform
+from mocks import LATER, error
+from test_reservations import DOWN, perform
 
 A, B = add({"by": 1}, "a:@"), add({"by": 2, "max": 3}, "b:@")
 READ = atomic(entity("balance", "a:@"), entity("balance", "b:@"))
@@ -43,43 +43,15 @@ def test_request(clients: Clients, url: str, name: str) -> None:
     clients.each(test)
 
 
-def accepted(exchange: mocks.Exchange) -> None:
-    exchange.send(200, {"results": [mocks.RECEIPT for _ in exchange.seen.body["commands"]]})
-
-
 UNKNOWN = error(504, "outcome-unknown", LATER)
 
 
 def test_an_unknown_outcome_lasts_until_its_key_gets_a_result(clients: Clients) -> None:
     def test(driver: Driver) -> None:
         again = atomic(B, A, key=ERROR_KEY)
-        found, seen = perform(driver, [UNKNOWN, DOWN, mocks.hang_up, accepted], [atomic(A, B), again, again])
+        found, seen = perform(driver, [UNKNOWN, DOWN, mocks.hang_up, mocks.ok], [atomic(A, B), again, again])
         assert found == ["OutcomeUnknown 504 outcome-unknown", "OutcomeUnknown 503 no-majority", [1, 1]]
         assert seen[0].key and [each.key for each in seen] == [seen[0].key] * 4
-
-    clients.each(test)
-
-
-OPEN = reserve("a", "b", atomic=True, strict=True)
-# The calls, the node's responses, and the command of each request with a new key.
-RESERVATIONS: dict[str, tuple[list[Call], list[Answer], list[str]]] = {
-    "settled": ([OPEN, hold("settle")], [accepted], ["reserve", "settle"]),
-    "settled again": ([OPEN, hold("settle"), hold("settle")], [accepted, UNKNOWN, accepted], ["reserve", "settle"]),
-    "released": ([OPEN, hold("release")], [accepted], ["reserve", "release"]),
-    "refused": ([OPEN], [error(422, "refused")], ["reserve"]),
-    "unknown": ([OPEN], [UNKNOWN, accepted], ["reserve", "release"]),
-    "late": ([reserve("a", "b", atomic=True, release_in=1)], [*DELAY, accepted], ["reserve", "reserve"]),
-}
-
-
-@pytest.mark.parametrize("name", RESERVATIONS)
-def test_each_step_of_a_reservation_is_one_request(clients: Clients, name: str) -> None:
-    calls, answers, commands = RESERVATIONS[name]
-
-    def test(driver: Driver) -> None:
-        requests = {each.key: each.body["commands"] for each in perform(driver, answers, calls)[1]}.values()
-        assert [[part["command"] for part in parts] for parts in requests] == [[each] * 2 for each in commands]
-        assert all(part["payload"]["strict"] for parts in requests for part in parts if part["command"] == "settle")
 
     clients.each(test)
 
@@ -90,12 +62,10 @@ def test_the_node_decides_whether_a_call_is_paid(clients: Clients, outcome: str,
         exchange.send(200, {"results": [mocks.RECEIPT] * 2, "payment": {"outcome": outcome, "id": "a"}})
 
     def test(driver: Driver) -> None:
-        calls = [reserve("a", "b", atomic=True, key="call"), *([hold("settle")] if outcome == "unpaid" else [])]
-        found, seen = perform(driver, [decided, accepted], calls)
+        calls = [reserve("a", "b", key="call"), *([hold("settle")] if outcome == "unpaid" else [])]
+        found, seen = perform(driver, [decided, mocks.ok], calls)
         assert (found[0] == "HoldfastError 409 request-id-conflict") == (outcome == "other-call")
-        assert {each.path for each in seen} == {"/v1/atomic"}
-        requests = {each.key: each for each in seen}.values()
-        assert [each.body["commands"][0]["command"] for each in requests] == ["reserve", last]
+        assert [each.summary for each in seen[:2]] == ["reserve a b", f"{last} a b"]
         assert seen[0].headers["Settlement-Key"] == "settle:call"
 
     clients.each(test)
@@ -133,7 +103,7 @@ def test_javascript_sends_large_integers_exactly_and_rejects_two_kinds(url: str)
     program = """
         const large = client.counter("a:@large").prepare.add({ by: 2n ** 60n + 1n });
         await assert.rejects(client.atomic([large, client.ledger("b:@large").prepare.add({ by: 1 })]), /one kind/);
-        await client.atomic([large]);"""
+        await assert.rejects(client.atomic([large]), /took effect/);"""
     javascript(program, url)
     with Client(url) as own:
         assert own.counter("a:@large").balance() == 2**60 + 1

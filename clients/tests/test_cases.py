@@ -166,6 +166,11 @@ PROXIES = [
 BATCHES = [
     Case("only what is unsettled is repeated", [results("ok", "overloaded", "refused", "outcome-unknown"), ok],
          [batch(*adds("abcd"))], [[1, 1, "Refused 422 7", 1]], parts("abcd", "bd")),
+    Case("nothing overtakes a request that is not repeated",
+         [results("outcome-unknown", "overloaded", "overloaded"), ok],
+         [batch(add(id="a", key=NO_KEY), *adds("abab"))],
+         [["OutcomeUnknown 504 outcome-unknown", "NotCommitted 503 overloaded", 1, "NotCommitted 0 unavailable", 1]],
+         parts("aab", "b", "b"), options={"batch_count_max": 3}),
     Case("results are missing", [results("ok"), ok], [batch(*adds("ab"))], [[1, 1]], parts("ab", "ab")),
     Case("parts of so many requests", [ok], [batch(*adds("abcde"))], [[1] * 5], parts("ab", "cd", "e"),
          options={"batch_count_max": 2}),
@@ -293,18 +298,6 @@ def test_case(case: Case, clients: Clients, certificate: Path) -> None:
         assert is_right, [(each.node, each.path, each.key, each.text[:200]) for each in seen]
 
     clients.each(test)
-
-
-def test_javascript_is_warned_once_of_a_misspelt_option() -> None:
-    program = """
-        import { Client } from "holdfast";
-        const counter = new Client("http://127.0.0.1:1").counter("a");
-        for (const options of [{ key: "k" }, { idempotencyKey: "k" }, { idempotencyKey: "l" }]) {
-          counter.prepare.add({ by: 1 }, options);
-        }"""
-    command = ["node", "--input-type=module", "--eval", program]
-    errors = subprocess.run(command, cwd=APPLICATION, capture_output=True, text=True, check=True).stderr
-    assert errors.count("has no effect") == errors.count("“idempotencyKey” has no effect") == 1
 
 
 def test_in_a_browser_any_answer_may_be_that_of_a_second_attempt() -> None:

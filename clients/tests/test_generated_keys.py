@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from conftest import Clients
 from drivers import Driver, add, atomic, batch, client, entity, hold, javascript, reserve
-from holdfast import Client, OutcomeUnknown, Receipt
+from holdfast import Client, IncompleteBatch, OutcomeUnknown, Receipt
 from holdfast.testing import LocalCluster
 
 EXPIRED = "OutcomeUnknown 504 key-expired"
@@ -44,10 +44,9 @@ def test_every_key_that_a_client_makes_has_the_mark(clients: Clients, url: str) 
 
         with Client(url) as own:
             own.ledger(id).add({"by": 1_000})
-        for is_atomic in (False, True):
-            for end in ("settle", "release"):
-                assert [driver.call(call) for call in (reserve(id, atomic=is_atomic), hold(end))] == [None, None]
-        assert [key[:5] for key in keys_of(url, "ledger", id)] == ["auto~"] * 9
+        for end in ("settle", "release"):
+            assert [driver.call(call) for call in (reserve(id), hold(end))] == [None, None]
+        assert [key[:5] for key in keys_of(url, "ledger", id)] == ["auto~"] * 5
 
     clients.each(test)
 
@@ -67,8 +66,8 @@ def test_an_old_key_is_replayed_or_fails_and_never_counts_twice(clients: Clients
         assert driver.call(atomic(add(id=id), key=unused)) == EXPIRED
         assert driver.call(entity("erase", id, key=unused)) == EXPIRED
         assert driver.call(batch(add(id=id, key=unused))) == [EXPIRED]
-        mixed = batch(add(id=id, key=unused), add(id=id, key=used), add(id=id))
-        assert driver.call(mixed) == [EXPIRED, "replayed 1", 3]
+        mixed = batch(add(id=id, key=used), add(id=id), add(id=id, key=unused), add(id=id))
+        assert driver.call(mixed) == ["replayed 1", 3, EXPIRED, "NotCommitted 0 unavailable"]
         assert driver.call(add(id=id, key=f"auto~{int(time.time()) - 300}-recent-{driver.name}")) == 4
 
     clients.each(test)
@@ -80,8 +79,9 @@ def test_an_old_prepared_command_is_sent_unless_a_copy_may_have_been(url: str, m
         with monkeypatch.context() as long_ago:
             long_ago.setattr(time, "time", lambda: 1_000)
             waiting, copied, together = (counter.prepare.add({"by": 1}) for _ in range(3))
-        results = own.batch([waiting, pickle.loads(pickle.dumps(copied))])
-        assert [type(each) for each in results] == [Receipt, OutcomeUnknown]
+        with pytest.raises(IncompleteBatch) as caught:
+            own.batch([waiting, pickle.loads(pickle.dumps(copied))])
+        assert [type(each) for each in caught.value.results] == [Receipt, OutcomeUnknown]
         [again] = own.batch([waiting])
         assert isinstance(again, Receipt) and again.replayed
         assert [own.atomic([together])[0].replayed for _ in range(2)] == [False, True]
@@ -138,21 +138,24 @@ def test_without_room_for_keys_a_paid_call_is_still_known(
     program = pytestconfig.getoption("--holdfast-program")
     with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster, Client(cluster.urls) as own:
         own.ledger("a:@t").add({"by": 1_000})
-        for is_atomic in (False, True):
-            with own.reserve({"a:@t": {"by": -100, "min": 0}}, key=f"paid-{is_atomic}", atomic=is_atomic):
-                pass
+        calls = {"one": ["a:@t"], "two": ["a:@t", "b:@t"]}
+        for key, ids in calls.items():
+            with own.reserve({id: {"by": -100} for id in ids}, key=key) as held:
+                held.cost = 100
         both = own.open_reservation({id: {"by": -100} for id in ("b:@t", "c:@t")}, key="open")
+        both.cost = 100
+        own.ledger("b:@t").add(1_000)
         filler = own.ledger("filler").prepare
-        for start in range(0, KEYS_MAX, 1_000):
-            own.batch(filler.add({"by": 1}, key=f"k{start + number}") for number in range(1_000))
+        with pytest.raises(IncompleteBatch, match="no room"):
+            own.batch(filler.add({"by": 1}, key=f"k{number}") for number in range(KEYS_MAX))
         both.settle()
         assert both.state == "settled"
 
         def test(driver: Driver) -> None:
             driver.call(client(cluster.urls))
-            for is_atomic in (False, True):
-                assert driver.call(reserve("a:@t", key="new", atomic=is_atomic)) == "NotCommitted 503 keys-full"
-                assert driver.call(reserve("a:@t", key=f"paid-{is_atomic}", atomic=is_atomic)) is None
+            for key, ids in calls.items():
+                assert driver.call(reserve(*ids, key="new")) == "NotCommitted 503 keys-full"
+                assert driver.call(reserve(*ids, key=key)) is None
                 assert driver.call(hold("status")) == "duplicate"
 
         clients.each(test)

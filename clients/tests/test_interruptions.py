@@ -46,7 +46,7 @@ def test_the_client_goes_on_for_a_cancelled_task(
     caplog: pytest.LogCaptureFixture, fails: bool, answered: int, last: Answer, sent: str
 ) -> None:
     cancelled = threading.Event()
-    script = Script([*[ok] * answered, after(lambda: cancelled.wait(mocks.WAIT_SECONDS), hang_up), last])
+    script = Script([*[ok] * answered, after(lambda: cancelled.wait(mocks.WAIT_SECONDS), hang_up), last, ok])
 
     async def main(urls: list[str]) -> None:
         async with AsyncClient(urls) as client:
@@ -56,7 +56,8 @@ def test_the_client_goes_on_for_a_cancelled_task(
             with pytest.raises(asyncio.CancelledError):
                 await task
             cancelled.set()
-        assert [each.summary for each in script.seen] == [f"{command} a" for command in sent.split()]
+        # Closing the client has sent an open settlement again.
+        assert [each.summary for each in script.seen[:3]] == [f"{command} a" for command in sent.split()]
 
     with mocks.running(["mock"], script) as urls:
         asyncio.run(main(urls))
@@ -185,7 +186,7 @@ def test_calls_to_a_failed_shard_make_room_for_others(clients: Clients) -> None:
 def test_a_wait_for_further_changes_does_not_change_what_counts_as_slow() -> None:
     with mocks.running(["mock"], Script([ok])) as urls, Client(urls) as client:
         with client.reserve({"a": {"by": -100}}) as hold:
-            hold.also = [{"id": "b", "by": 1}]
+            hold.cost, hold.also = 1, [{"id": "b", "by": 1}]
             before = client._progress.slow_seconds
         assert client._progress.slow_seconds == before > 0
 
@@ -222,6 +223,7 @@ def test_closing_waits_for_the_settlement_of_another_thread() -> None:
     with mocks.running(["mock"], script) as urls:
         client = Client(urls)
         hold = client.open_reservation({"a": {"by": -100}})
+        hold.cost = 1
         # As the threads of http.server are, which the end of the process stops.
         threading.Thread(target=hold.settle, daemon=True).start()
         script.wait_for(2)
@@ -237,19 +239,20 @@ def test_a_signal_handler_can_close_the_client_during_a_settlement() -> None:
         client = Client(urls)
         before = signal.signal(signal.SIGUSR1, lambda *_: client.close())
         with client.reserve({"a": {"by": -100}}) as hold:
-            pass
+            hold.cost = 1
         signal.signal(signal.SIGUSR1, before)
     assert hold.state == "settled"
 
 
-@pytest.mark.parametrize(("last", "state"), [(ok, "settled"), (DOWN, "settling")])
-def test_javascript_need_not_await_a_settlement(last: Answer, state: str) -> None:
-    program = f"""
-        const hold = await client.openReservation({{ a: {{ by: -100 }} }});
+@pytest.mark.parametrize("last", [ok, DOWN])
+def test_javascript_need_not_await_a_settlement(last: Answer) -> None:
+    program = """
+        const hold = await client.openReservation({ a: { by: -100 } });
+        hold.cost = 1;
         hold.settle();
         await client.close();
-        assert.equal(hold.state, "{state}");"""
-    with mocks.running(["mock"], Script([ok, hang_up, last])) as [url]:
+        assert.equal(hold.state, "settled");"""
+    with mocks.running(["mock"], Script([ok, hang_up, last, ok])) as [url]:
         assert ("is left in the state settling" in javascript(program, url)) == (last is DOWN)
 
 
@@ -297,7 +300,7 @@ def test_a_signal_aborts_a_reservation_but_not_its_settlement() -> None:
         await assert.rejects(opening, { name: "AbortError" });
         await assert.rejects(open("c"), { name: "AbortError" });
         await client.close();
-        await hold.settle();"""
+        await Object.assign(hold, { cost: 1 }).settle();"""
     script = Script([ok])
     with mocks.running(["mock"], script) as [url]:
         [line] = javascript(program, url).splitlines()

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from conftest import Clients
 from drivers import Driver, client, hold, reserve
-from holdfast import BlockingLedgerReservation, Client, LedgerEstimate, Refused
+from holdfast import Client, Refused
 
 SETTLE = hold("settle")
 STATUS = hold("status")
@@ -15,7 +15,7 @@ STATUS = hold("status")
 
 def stocked(url: str, prefix: str, count: int = 2) -> list[str]:
     """Ledgers with just enough for one reservation."""
-    ids = [f"{prefix}:{number}ü" for number in range(count)]
+    ids = [f"@{prefix}:{number}ü" for number in range(count)]
     with Client(url) as own:
         own.batch(own.ledger(id).prepare.add({"by": 100}) for id in ids)
     return ids
@@ -30,7 +30,7 @@ def test_a_paid_call_is_known_before_the_work_in_any_order(clients: Clients, url
     def test(driver: Driver) -> None:
         ids = stocked(url, f"paid:{driver.name}", 20)
         again = reserve(*reversed(ids), key="order")
-        calls = [client(url), reserve(*ids, key="order", wait=60), SETTLE, again, hold("assign", cost=1), SETTLE]
+        calls = [client(url), reserve(*ids, key="order"), SETTLE, again, hold("assign", cost=1), SETTLE]
         assert [driver.call(call) for call in [*calls, STATUS]] == [*[None] * len(calls), "duplicate"]
         assert figures(url, ids) == {(0, 0)}
 
@@ -41,11 +41,8 @@ def test_an_attempt_of_another_client_neither_blocks_nor_pays_twice(clients: Cli
     def test(driver: Driver) -> None:
         ids = stocked(url, f"twice:{driver.name}")
         assert [driver.call(call) for call in (client(url), reserve(*ids, key="order"))] == [None, None]
-        with (
-            Client(url) as other,
-            other.reserve({id: {"by": -100, "min": 0} for id in ids[::-1]}, key="order", wait=60),
-        ):
-            pass
+        with Client(url) as other, other.reserve({id: {"by": -100, "min": 0} for id in ids[::-1]}, key="order") as held:
+            held.cost = 100
         assert [driver.call(call) for call in (SETTLE, STATUS)] == [None, "duplicate"]
         assert figures(url, ids) == {(0, 0)}
 
@@ -62,7 +59,7 @@ def test_a_strict_settlement_that_is_late_leaves_stock_and_key(clients: Clients,
             assert time.monotonic() < deadline, "the hold does not run out"
             time.sleep(0.1)
         assert (driver.call(SETTLE), figures(url, ids)) == ("Refused 422 100", {(100, 0)})
-        calls = [reserve(*ids, key="order", strict=True, wait=60), SETTLE, STATUS]
+        calls = [reserve(*ids, key="order", strict=True), SETTLE, STATUS]
         assert [driver.call(call) for call in calls] == [None, None, "settled"]
         assert figures(url, ids) == {(0, 0)}
 
@@ -89,38 +86,14 @@ def test_keys_that_release_050_has_used_stay_used(clients: Clients, url: str) ->
     clients.each(test)
 
 
-def test_an_edited_cart_with_a_ledger_of_its_own_is_charged_once(url: str) -> None:
-    ids = stocked(url, "cart", 3)
-
-    def check_out(cart: list[str]) -> BlockingLedgerReservation:
-        lines: dict[str, LedgerEstimate] = {id: {"by": -1, "min": 0} for id in cart}
-        return own.open_reservation({"order:1": {"by": 1, "max": 1}, **lines}, key="1", strict=True, wait=60)
-
-    with Client(url) as own:
-        attempts = [check_out(ids), check_out(ids[::-1])]
-        with pytest.raises(Refused):
-            check_out(ids[1:])
-        for each in attempts:
-            each.settle()
-        assert [each.state for each in (*attempts, check_out(ids[1:]))] == ["settled", "duplicate", "duplicate"]
-    assert figures(url, ids) == {(99, 0)}
-
-
-def test_two_users_of_one_quota_may_have_the_same_key(url: str) -> None:
-    with Client(url) as own:
-        users = ("shared:ann", "shared:bob")
-        for each in [own.open_reservation({id: {"by": -1}, "shared": {"by": 1}}, key="1", wait=60) for id in users]:
-            each.settle()
-    assert figures(url, ["shared"]) == {(2, 0)}
-
-
 @pytest.mark.parametrize("seed", range(10))
 def test_attempts_at_the_same_time_charge_each_ledger_once(url: str, seed: int) -> None:
     ids = stocked(url, f"race:{seed}", 3)
     dice = random.Random(seed)
 
     def attempt(order: list[str], end: str) -> None:
-        held = own.open_reservation({id: {"by": -100, "min": 0} for id in order}, key="order", wait=60)
+        held = own.open_reservation({id: {"by": -100, "min": 0} for id in order}, key="order")
+        held.cost = 100
         getattr(held, end)()
 
     ends = ["settle", *dice.choices(["settle", "release"], k=5)]

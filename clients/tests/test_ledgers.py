@@ -8,11 +8,13 @@ import socket
 import sqlite3
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
-from drivers import APPLICATION
-from holdfast import AsyncClient, Client, HoldfastError, LedgerEstimate, Refused
+from drivers import APPLICATION, javascript
+from holdfast import AsyncClient, Client, HoldfastError, IncompleteBatch, LedgerEstimate, Receipt, Refused, Undelivered
 from holdfast.testing import LocalNode
 from shell import UNTIL_IT_ENDS, Shell
 
@@ -22,7 +24,7 @@ ATOMIC_SERVICE = Path(__file__).with_name("atomic_service.py").read_text()
 OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
 [MOVE] = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
-# A service for ledgers without tags. It also adds each cost to a counter.
+# A service that also adds each cost to a counter.
 SERVICE = '''
 import asyncio
 import os
@@ -49,9 +51,9 @@ async def chat(org: str, user: str, call: Annotated[str, Query(pattern="^[!-~]{1
     """For your own backend, which gives each call a new id. Do not let customers choose it."""
     today = datetime.now(UTC).date()
     estimates: dict[str, LedgerEstimate] = {
-        f"credit:{org}": {"by": -100, "min": 0},
-        f"quota:{org}:{today:%Y-%m}": {"by": 100, "max": 5000},
-        f"quota:{org}:{user}:{today:%Y-%m}": {"by": 100, "max": 500},
+        f"credit:@{org}": {"by": -100, "min": 0},
+        f"quota:@{org}:{today:%Y-%m}": {"by": 100, "max": 5000},
+        f"quota:@{org}:{user}:{today:%Y-%m}": {"by": 100, "max": 500},
     }
     try:
         async with client.reserve(estimates, key=call, release_in=10) as hold:
@@ -65,13 +67,11 @@ async def chat(org: str, user: str, call: Annotated[str, Query(pattern="^[!-~]{1
 
 
 def estimates(name: str) -> dict[str, LedgerEstimate]:
-    return {f"{name}:credit": {"by": -100, "min": -1_000}, f"{name}:quota": {"by": 100, "max": 150}}
+    return {f"@{name}:credit": {"by": -100, "min": -1_000}, f"@{name}:quota": {"by": 100, "max": 150}}
 
 
 def figures(client: Client, name: str) -> list[int]:
-    """The balance and the held amount of the credits and of the quota, once the further changes have arrived."""
-    # Messages from one ledger to another keep their order.
-    client.ledger(f"{name}:credit").add({"by": 0, "also": [{"id": f"{name}:quota", "by": 0}]}, wait=30)
+    """The balance and the held amount of the credits and of the quota."""
     replies = [client.ledger(id).balance() for id in estimates(name)]
     return [figure for reply in replies for figure in (reply["balance"], reply["held"])]
 
@@ -84,16 +84,14 @@ def test_a_block_charges_its_cost_once(url: str) -> None:
                 hold.cost = cost
             assert (hold.receipt is None) == (cost == 40)
             assert figures(client, "once") == [-37, 0, 37, 0]
-        with client.reserve(estimates("once")) as hold:
-            hold.cost = {"once:quota": 1}
-        assert figures(client, "once") == [-137, 0, 38, 0]
 
 
 def test_a_block_reserves_on_all_ledgers_or_on_none(url: str) -> None:
-    with Client(url) as client, client.reserve(estimates("all")):
+    with Client(url) as client, client.reserve(estimates("all")) as hold:
+        hold.cost = 0
         with pytest.raises(Refused) as refused, client.reserve(estimates("all")):
             pytest.fail("the block has run")
-        assert (refused.value.details["id"], refused.value.refusal["reason"]) == ("all:quota", "limit")
+        assert (refused.value.details["id"], refused.value.refusal["reason"]) == ("@all:quota", "limit")
         assert figures(client, "all") == [0, 100, 0, 100]
 
 
@@ -108,27 +106,9 @@ def test_a_wrong_cost_raises_and_releases(url: str, cost: int) -> None:
 def test_a_settlement_that_cannot_be_read_releases(url: str) -> None:
     with Client(url) as client:
         with pytest.raises(HoldfastError, match="no holds"), client.reserve(estimates("long"), key="call") as hold:
+            hold.cost = 100
             hold.also.append({"kind": "counter", "id": "a", "by": 1, "hold": "h"})
         assert figures(client, "long") == [0, 0, 0, 0]
-        with client.reserve(estimates("long"), key="call") as hold:
-            pass
-        assert figures(client, "long") == [-100, 0, 100, 0]
-
-
-def test_a_block_charges_the_estimate_as_it_was_reserved(url: str) -> None:
-    estimate: LedgerEstimate = {"by": -100}
-    with Client(url) as client:
-        with client.reserve({"reused": estimate}) as hold:
-            estimate["by"] = -7
-            with pytest.raises(AttributeError):
-                hold.costs = 1  # type: ignore[attr-defined]
-        assert client.ledger("reused").balance()["balance"] == -100
-
-
-def test_a_block_waits_and_learns_of_a_ledger_that_was_not_charged(url: str) -> None:
-    with Client(url) as client, client.reserve(estimates("lost")) as hold:
-        client.ledger("lost:quota").release({"hold": hold.name})
-    assert hold.receipt and "“lost:quota” has refused 100" in str(hold.receipt.unfinished)
 
 
 def test_a_batch_waits_for_its_further_changes(url: str) -> None:
@@ -136,11 +116,10 @@ def test_a_batch_waits_for_its_further_changes(url: str) -> None:
         credit = client.ledger("batch:credit").prepare
         charges = [credit.add({"by": -1, "also": [{"id": "batch:quota", "by": 1}]}) for _ in range(200)]
         lost = credit.add({"by": 0, "also": [{"id": "batch:quota", "by": 7, "hold": "unknown"}]})
-        results = client.batch([*charges, lost], wait=30)
-        assert client.ledger("batch:quota").balance()["balance"] == 200
-    unfinished = [result if isinstance(result, HoldfastError) else result.unfinished for result in results]
-    assert unfinished[:-1] == [None] * 200
-    assert "“batch:quota” has refused 7" in str(unfinished[-1])
+        with pytest.raises(IncompleteBatch, match="“batch:quota” has refused 7") as raised:
+            client.batch([*charges, lost])
+        assert client.ledger("batch:quota").get() == 200
+    assert [type(result) for result in raised.value.results] == [*[Receipt] * 200, Undelivered]
 
 
 def test_a_batch_waits_in_typescript(url: str) -> None:
@@ -150,11 +129,32 @@ def test_a_batch_waits_in_typescript(url: str) -> None:
         const charge = (change) => client.ledger("tsbatch:credit").prepare.add({{ by: -1, also: [change] }});
         const charges = Array.from({{ length: 200 }}, () => charge({{ id: "tsbatch:quota", by: 1 }}));
         const lost = charge({{ id: "tsbatch:quota", by: 7, hold: "unknown" }});
-        const results = await client.batch([...charges, lost], {{ waitSeconds: 30 }});
+        const {{ results }} = await client.batch([...charges, lost]).catch((error) => error);
         const quota = await client.ledger("tsbatch:quota").balance();
-        console.log(quota.balance, results.findIndex((result) => result.unfinished));"""
+        console.log(quota.balance, results.findIndex((result) => result.code === "undelivered"));"""
     output = subprocess.check_output(["node", "--input-type=module", "--eval", program], cwd=APPLICATION, timeout=120)
     assert output.split() == [b"200", b"200"]
+
+
+def test_a_ledger_has_the_calls_of_a_counter(url: str) -> None:
+    program = """
+        for (const one of [client.counter("dialect:ts"), client.ledger("dialect:ts")]) {
+          assert.deepEqual([await one.get(), await one.ttl()], [0, null]);
+          const receipt = await one.add(5, { max: 9, expiresIn: 600 });
+          assert.deepEqual([receipt.remaining, receipt.expiresIn > 300, (await one.ttl()) > 300], [4, true, true]);
+          const requests = [one.prepare.increment(5, { max: 9, per: "day" }), one.prepare.get()];
+          const [refused, balance] = await client.batch(requests);
+          assert.deepEqual([refused.remaining, refused.retryAfterSeconds > 300, balance], [4, true, 5]);
+        }"""
+    javascript(program, url)
+    with Client(url) as client:
+        kinds: list[Any] = [client.counter("dialect"), client.ledger("dialect")]
+        for one in kinds:
+            assert (one.get(), one.ttl()) == (0, None)
+            receipt = one.add(5, max=9, expires_in=timedelta(minutes=10))
+            assert receipt.remaining == 4 and 300 < one.ttl() <= receipt.expires_in <= 600
+            refused, balance = client.batch([one.prepare.increment(5, max=9, per="day"), one.prepare.get()])
+            assert (refused.remaining, balance) == (4, 5) and 300 < (refused.retry_after or 0) <= 600
 
 
 def test_a_cancelled_block_releases(url: str) -> None:
@@ -171,7 +171,7 @@ def test_a_cancelled_block_releases(url: str) -> None:
     with pytest.raises(TimeoutError):
         asyncio.run(run())
     with Client(url) as client:
-        assert [event["type"] for event in client.ledger("gone:quota").events()] == ["reserved", "released"]
+        assert [event["type"] for event in client.ledger("@gone:quota").events()] == ["reserved", "released"]
         assert figures(client, "gone") == [0, 0, 0, 0]
 
 
@@ -181,29 +181,17 @@ def test_typescript_does_the_same(url: str) -> None:
         const client = new Client("{url}");
         await client.ledger("credit:@acme").add({{ by: 1000 }});
         {TYPESCRIPT}
-        const estimates = {{ "ts:credit": {{ by: -100, min: -1000 }}, "ts:quota": {{ by: 100, max: 150 }} }};
-        const describe = (error) => error.details?.id ?? error.name;
-        const end = (work, options) => client.reserve(estimates, work, options).catch(describe);
-        const numbered = [["ts:first", {{ by: -1 }}], ["42", {{ by: 1 }}]];
-        const reserveAll = async (all) => (await client.reserve(all, (hold) => hold)).receipt.reply.balance;
-        console.log(await reserveAll(Object.fromEntries(numbered)).catch(describe));
-        console.log(await reserveAll(new Map(numbered)));
-        console.log(await end((hold) => {{ hold.also.push({{ kind: "counter", id: "a", by: 1, hold: "h" }}); }}));
-        const reused = {{ by: -100 }};
-        const changed = await client.reserve({{ "ts:reused": reused }}, (hold) => ((reused.by = -7), hold));
-        console.log(changed.receipt.reply.balance);
-        const nothing = {{ by: 0, also: [{{ id: "ts:quota", by: 0 }}] }};
+        const estimates = {{ "@ts:credit": {{ by: -100, min: -1000 }}, "@ts:quota": {{ by: 100, max: 150 }} }};
+        const end = (work) => client.reserve(estimates, work).catch((error) => error.details?.id ?? error.name);
         console.log(
           answer,
           await end(() => end(() => "ran").then((inner) => Promise.reject({{ name: inner }}))),
           await end((hold) => {{ hold.cost = NaN; }}),
-          (await end((hold) => ((hold.cost = 37), hold), {{ key: "call" }})).receipt.reply.balance,
-          await client.ledger("ts:credit").add(nothing, {{ waitSeconds: 30 }}).then(() => "arrived"),
-          (await end((hold) => hold, {{ key: "call" }})).receipt,
+          await end(async function* () {{}}),
+          (await end((hold) => ((hold.cost = 37), hold))).receipt.reply.balance,
         );"""
     output = subprocess.check_output(["node", "--input-type=module", "--eval", program], cwd=APPLICATION, timeout=120)
-    expected = b"RangeError -1 HoldfastError -100 the answer ts:quota RangeError -37 arrived undefined"
-    assert output.split() == expected.split()
+    assert output.split() == b"the answer @ts:quota RangeError TypeError -37".split()
     with Client(url) as client:
         assert figures(client, "ts") == [-37, 0, 37, 0]
         assert client.ledger("credit:@acme").balance()["available"] == 963

@@ -1,18 +1,22 @@
 """The storage for the `limits` library, alone and below Flask-Limiter and slowapi."""
 
+import contextlib
 import random
 import socket
 import ssl
 import subprocess
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import holdfast.limits
 import mocks
 import pytest
-from holdfast import Client, HoldfastError
+from holdfast import Client, HoldfastError, NotCommitted
 from holdfast.testing import LocalCluster, LocalNode
 from limits import parse
 from limits.errors import ConfigurationError, StorageError
@@ -83,44 +87,61 @@ def test_an_outage_raises_the_error_that_the_library_expects(holdfast_node: Loca
         storage(holdfast_node.url, timeout=0, wrap_exceptions=True).get_expiry("a")
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_only_the_first_call_of_an_outage_waits_for_its_end(seed: int) -> None:
-    choose = random.Random(seed).choice
-    is_down = was_failing = False
+def test_in_an_outage_one_caller_probes_with_a_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The store serves reads throughout, as with a full disk."""
+    now, is_full = 0.0, True
+    monkeypatch.setattr("holdfast.limits.time", SimpleNamespace(monotonic=lambda: now, time=time.time))
 
     def respond(exchange: mocks.Exchange) -> None:
-        if is_down:
-            # The time is up after the second round.
-            return exchange.send(503, mocks.error_of("unavailable"), mocks.LATER if len(script.seen) > 2 else None)
-        return exchange.send(200, mocks.RECEIPT | {"timers": []})
+        (mocks.error(503, "disk-full", mocks.LATER) if is_full and "add" in exchange.path else mocks.ok)(exchange)
 
-    script, seen = mocks.Script([respond]), set()
-    with mocks.running(["mock", "mock"], script) as urls:
+    def sent(call: Callable[[], object]) -> list[str]:
+        script.seen.clear()
+        with contextlib.suppress(HoldfastError):
+            call()
+        return [each.summary for each in script.seen]
+
+    script = mocks.Script([respond])
+    with mocks.running(["mock"], script) as urls:
         ours = storage(*urls, timeout=60)
-        calls = [lambda: ours.incr("a", 60), lambda: ours.get("a"), lambda: ours.get_expiry("a"), ours.check]
-        for is_down in [True, True, False, True] + [choose([True, True, False]) for _ in range(6)]:
-            script.seen.clear()
-            try:
-                has_failed = choose(calls)() is False
-            except HoldfastError:
-                has_failed = True
-            assert has_failed == is_down
-            if is_down:
-                assert len(script.seen) == (2 if was_failing else 4)
-                seen.add(was_failing)
-            was_failing = is_down
-    assert seen == {True, False}
+        calls = [lambda: ours.incr("b", 60), lambda: ours.get("b"), lambda: ours.get_expiry("b"), ours.check]
+        assert sent(lambda: ours.incr("a", 60)) == sent(ours.check) == ["add a"]
+        for call in calls:
+            assert [sent(each) for each in calls] == [[]] * 4 and not ours.check()
+            now += 60
+            assert sent(call) == ["add b"]
+        now, is_full = now + 60, False
+        assert ours.check() and sent(calls[1]) == ["balance b"]
 
 
-def test_a_window_is_over_although_its_timer_has_not_fired() -> None:
-    """A restore suspends the timers. A limit with `deduct_when` only reads, so no command would end its window."""
+def test_a_hit_with_headers_is_one_request_and_a_decision_is_never_cached() -> None:
+    script = mocks.Script([lambda exchange: exchange.send(200, mocks.RECEIPT | {"expiresIn": 37})])
+    with mocks.running(["mock"], script) as urls:
+        limiter, limit = FixedWindowRateLimiter(storage(*urls, timeout=60)), parse("3/minute")
+        with mock.patch("holdfast.limits._WINDOW_SECONDS", mocks.WAIT_SECONDS):
+            began = time.time()
+            assert limiter.hit(limit, "a")
+            reset, remaining = limiter.get_window_stats(limit, "a")
+            assert (remaining, len(script.seen)) == (2, 1) and began + 37 <= reset <= time.time() + 37
+            assert limiter.hit(limit, "a") and limiter.test(limit, "a") and len(script.seen) == 3
 
-    def respond(exchange: mocks.Exchange) -> None:
-        exchange.send(200, {"reply": 7, "timers": [{"name": "expiry", "dueInMilliseconds": due}]})
 
-    with mocks.running(["mock"], mocks.Script([respond])) as urls:
-        for due in (0, 1):
-            assert storage(*urls, timeout=60).get("a") == (7 if due else 0)
+def test_a_connection_that_took_too_long_serves_the_next_hit(monkeypatch: pytest.MonkeyPatch) -> None:
+    delay, monotonic, look_up = 0.0, time.monotonic, socket.getaddrinfo
+
+    def slowly(*arguments: Any) -> Any:
+        nonlocal delay
+        delay += 600
+        return look_up(*arguments)
+
+    script = mocks.Script([mocks.ok])
+    with mocks.running(["mock"], script) as urls:
+        monkeypatch.setattr(time, "monotonic", lambda: monotonic() + delay)
+        monkeypatch.setattr(socket, "getaddrinfo", slowly)
+        ours = storage(*urls, timeout=300)
+        with pytest.raises(NotCommitted, match="while connecting"):
+            ours.incr("a", 60)
+        assert (ours.incr("a", 60), len(script.seen), delay) == (1, 1, 600)
 
 
 def test_what_cannot_work_fails_at_the_start() -> None:
@@ -149,13 +170,13 @@ def test_a_restricted_token_is_enough_over_tls(shell: Shell) -> None:
     listen, http = on_free_ports("127.0.0.1:7400 127.0.0.1:7480").split()
     line = f"holdfast node --data data --shards 1 --listen {listen} --http {http} --http-tokens tokens.json"
     line += " --tls-ca certificates/ca.pem --tls-certificate certificates/one.pem --tls-key certificates/one.key"
-    context = ssl.create_default_context(cafile=shell.folder / "certificates/ca.pem")
+    ca = str(shell.folder / "certificates/ca.pem")
     with subprocess.Popen(line.split(), cwd=shell.folder, env=shell.environment) as node:
         try:
-            secure: Any = storage_from_string(f"holdfast+https://:{token}@{http}", context=context, timeout=60)  # type: ignore[arg-type]
+            secure: Any = storage_from_string(f"holdfast+https://:{token}@{http}", ca=ca, timeout=60)
             assert secure.incr("LIMITER/a", 3600) == 1 and secure.check()
             assert secure.get_expiry("LIMITER/a") > time.time() + 3000
-            with Client(f"https://{http}", token=token, context=context) as client:
+            with Client(f"https://{http}", token=token, ca=ca) as client:
                 assert 3000 < (client.counter("LIMITER/a").ttl() or 0) <= 3600
                 with pytest.raises(HoldfastError, match="limited to"):
                     client.counter("another").ttl()

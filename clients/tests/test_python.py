@@ -15,7 +15,7 @@ import holdfast
 import mocks
 import pytest
 import vcr  # type: ignore[import-untyped]
-from holdfast import AsyncClient, Client, OutcomeUnknown, Refused, key_of
+from holdfast import AsyncClient, Client, IncompleteBatch, OutcomeUnknown, Refused, key_of
 from holdfast.testing import LocalCluster
 
 DOWN = mocks.error(503, "no-majority", mocks.LATER)
@@ -103,7 +103,9 @@ def test_a_cancelled_batch_keeps_its_doubt() -> None:
             requests = [client.counter("a").prepare.add({"by": 1})]
             with pytest.raises(asyncio.CancelledError):
                 await cancel(client.batch(requests), script)
-        assert isinstance(Client(urls).batch(pickle.loads(pickle.dumps(requests)))[0], OutcomeUnknown)
+        with pytest.raises(IncompleteBatch) as caught:
+            Client(urls).batch(pickle.loads(pickle.dumps(requests)))
+        assert isinstance(caught.value.results[0], OutcomeUnknown)
 
     with mocks.running(["mock"], script) as urls:
         asyncio.run(main(urls))

@@ -1,7 +1,10 @@
 """One table of a reservation's states and events, for which all clients must do the same."""
 
+import os
 import pickle
-import re
+import subprocess
+import sys
+import time
 import uuid
 from collections import Counter
 from collections.abc import Generator, Sequence
@@ -10,8 +13,8 @@ from typing import Any
 import mocks
 import pytest
 from conftest import Clients
-from drivers import Call, Driver, client, hold, javascript, reserve
-from holdfast import Client
+from drivers import Call, Driver, client, hold, javascript, reserve, transfer
+from holdfast import Client, NotCommitted, OutcomeUnknown
 from mocks import LATER, Answer, Seen, error, ok, results
 
 SETTLE = hold("settle")
@@ -19,12 +22,21 @@ RELEASE = hold("release")
 DOWN = error(503, "no-majority", LATER)
 REFUSED = "Refused 422 7"
 
+
+def paid(exchange: mocks.Exchange) -> None:
+    exchange.send(409, {"error": mocks.error_of("request-id-conflict")["error"] | {"payment": {"outcome": "paid"}}})
+
+
+def unpaid(exchange: mocks.Exchange) -> None:
+    exchange.send(200, mocks.RECEIPT | {"results": [mocks.RECEIPT] * 2, "payment": {"outcome": "unpaid"}})
+
+
 # The way from `open` to each state: the calls, the node's answers, and the calls' results.
 WAYS: dict[str, tuple[list[Call], list[Answer], list[Any]]] = {
     "open": ([], [], []),
     "settling": ([SETTLE], [error(504, "outcome-unknown", LATER)], ["OutcomeUnknown 504 outcome-unknown"]),
     "settled": ([SETTLE], [ok], [None]),
-    "duplicate": ([SETTLE], [error(409, "request-id-conflict"), ok], [None]),
+    "duplicate": ([SETTLE], [paid, ok], [None]),
     "failed": ([SETTLE], [error(422, "refused"), results("refused", "ok")], [REFUSED]),
     "releasing": ([RELEASE], [DOWN], ["NotCommitted 503 no-majority"]),
     "released": ([RELEASE], [ok], [None]),
@@ -38,11 +50,11 @@ EMPTY = hold("assign", also=[])
 
 # The state, the events, their result, what they send, and the next state.
 TABLE: list[tuple[str, list[Call], str | None, list[str], str]] = [
-    ("open", [SETTLE], None, ["settle a"], "settled"),
+    ("open", [SETTLE], None, ["settle a b"], "settled"),
     ("open", [RELEASE], None, ["release a b"], "released"),
     ("open", CHANGES, None, [], "open"),
     ("open", [hold("assign", cost=-1), hold("assign", cots=1), hold("assign", price=1)], "invalid", [], "open"),
-    ("settling", [EMPTY, SETTLE], None, ["settle a"], "settled"),
+    ("settling", [EMPTY, SETTLE], None, ["settle a b"], "settled"),
     ("settling", [RELEASE, *CHANGES], "invalid", [], "settling"),
     ("settled", [EMPTY, SETTLE], None, [], "settled"),
     ("settled", [RELEASE, *CHANGES], "invalid", [], "settled"),
@@ -75,21 +87,22 @@ def test_state(
 
     def test(driver: Driver) -> None:
         calls = [
-            reserve("a", "b"),
+            reserve("a", "b", key="call"),
             hold("assign", cost={"a": 37, "b": 37}),
             *way,
             hold("status"),
             *events,
             hold("status"),
         ]
-        found, seen = perform(driver, [ok, *answers, ok], calls)
+        found, seen = perform(driver, [unpaid, *answers, *([ok] if next_state != "settling" else [])], calls)
         assert found == [None, None, *ends, state, *[result] * len(events), next_state]
-        assert len(seen) == 1 + len(answers) + len(sent)
-        assert [each.summary for each in seen[1 + len(answers) :]] == sent
-        settlements = [each for each in seen if each.summary == "settle a"]
+        # A settlement without a response is also sent in the background.
+        if state != "settling":
+            assert [each.summary for each in seen[1 + len(answers) :]] == sent
+        settlements = [each for each in seen if each.summary == "settle a b"]
         for each in settlements:
             assert (each.key, each.text) == (settlements[0].key, settlements[0].text)
-            assert (each.body["by"], each.body["also"][0]["by"]) == (-37, -37)
+            assert [part["payload"]["by"] for part in each.body["commands"]] == [-37, -37]
 
     clients.each(test)
 
@@ -104,12 +117,12 @@ def test_python_leaves_the_callers_objects_alone() -> None:
 
 def test_a_list_that_was_kept_takes_no_late_change() -> None:
     program = """
-        const also = await client.reserve({ a: { by: -1 } }, (hold) => hold.also);
+        const also = await client.reserve({ a: { by: -1 } }, (hold) => ((hold.cost = 1), hold.also));
         assert.throws(() => also.push({ id: "b", by: 1 }), TypeError);"""
     with mocks.running(["mock"], mocks.Script([ok])) as [url]:
         javascript(program, url)
         with Client(url).reserve({"a": {"by": -1}}) as held:
-            also = held.also
+            also, held.cost = held.also, 1
     with pytest.raises(RuntimeError, match="has ended"):
         also.append({"id": "b", "by": 1})
 
@@ -147,8 +160,8 @@ def outcomes(*found: str) -> Answer:
     ("lookup", "first", "second", "state"),
     [
         (outcomes("accepted"), None, None, "duplicate"),
-        (outcomes("unused"), "NotCommitted 409 request-id-conflict", None, "settled"),
-        (DOWN, "NotCommitted 503 no-majority", None, "settled"),
+        (outcomes("unused"), "OutcomeUnknown 409 request-id-conflict", None, "settled"),
+        (DOWN, "OutcomeUnknown 503 no-majority", None, "settled"),
         (outcomes("refused"), *["HoldfastError 409 request-id-conflict"] * 2, "failed"),
     ],
     ids=["it has paid", "it was lost", "an outage", "it was refused"],
@@ -164,23 +177,12 @@ def test_another_settlement_under_the_key_counts_only_once_it_is_accepted(
     clients.each(test)
 
 
-def test_javascript_keeps_the_key_that_a_call_began_with() -> None:
-    program = """
-        const [shared, late] = [{}, {}];
-        const call = (options, work = () => {}) => client.reserve({ a: { by: -1 } }, work, options);
-        await Promise.all(["one", "two"].map((key) => call(Object.assign(shared, { key }))));
-        await call(late, () => { late.key = "three"; });"""
-    script = mocks.Script([ok])
-    with mocks.running(["mock"], script) as [url]:
-        javascript(program, url)
-    assert {each.key for each in script.seen if each.key} == {"settle:one", "settle:two", "settle:three"}
-
-
 def test_python_takes_numbers_and_uuids_as_the_key_and_in_also() -> None:
     script = mocks.Script([ok, outcomes("unused"), ok])
     user: Any = uuid.uuid4()
     options: Any = {"key": 42, "wait": None}
     with mocks.running(["mock"], script) as urls, Client(urls).reserve({"a": {"by": -1}}, **options) as held:
+        held.cost = 1
         held.also.append({"id": user, "by": 1})
     assert (script.seen[-1].key, script.seen[-1].body["also"]) == ("settle:42", [{"id": str(user), "by": 1}])
 
@@ -190,14 +192,14 @@ def test_a_reservation_that_is_dropped_while_it_is_open_is_logged(caplog: pytest
         (await import("node:v8")).setFlagsFromString("--expose-gc");
         const collect = (await import("node:vm")).runInNewContext("gc");
         const open = (id) => client.openReservation({ [id]: { by: -1 } });
-        await open("ended").then((hold) => hold.settle());
+        await open("ended").then((hold) => hold.release());
         await open("dropped").then(() => {});
         const warn = console.warn;
         const timer = setInterval(collect, 10);
         console.warn = (text) => (warn(text), clearInterval(timer));"""
     with mocks.running(["mock"], mocks.Script([ok])) as [url], Client(url) as own:
         logged = javascript(program, url)
-        own.open_reservation({"ended": {"by": -1}}).settle()
+        own.open_reservation({"ended": {"by": -1}}).release()
         # Another process may settle the copy.
         pickle.dumps(own.open_reservation({"copied": {"by": -1}}))
         own.open_reservation({"dropped": {"by": -1}})
@@ -209,7 +211,7 @@ def test_javascript_logs_a_reservation_that_is_open_when_its_client_closes() -> 
     program = """
         const open = (id) => client.openReservation({ [id]: { by: -1 } });
         const holds = [await open("settled"), await open("released"), await open("forgotten")];
-        holds[0].settle();
+        Object.assign(holds[0], { cost: 1 }).settle();
         holds[1].release();
         await client.close();
         await client.close();"""
@@ -218,15 +220,12 @@ def test_javascript_logs_a_reservation_that_is_open_when_its_client_closes() -> 
     assert line.endswith("on forgotten is left in the state open: its client is being closed")
 
 
-def test_a_pickled_reservation_can_be_settled_and_keeps_its_fences() -> None:
+def test_a_pickled_reservation_can_be_settled() -> None:
     script = mocks.Script([ok])
     with mocks.running(["mock"], script) as [url], Client(url) as own:
         held = own.open_reservation({"a": {"by": -1}})
-        # The previous release left an empty list out.
-        del held._to_fence
+        held.cost = 1
         pickle.loads(pickle.dumps(held)).settle()
-        held._to_fence = ["b"]
-        assert pickle.loads(pickle.dumps(held))._to_fence == ["b"]
     assert script.seen[-1].summary == "settle a"
 
 
@@ -243,62 +242,70 @@ def test_a_cost_that_a_closed_generator_drops_is_logged(caplog: pytest.LogCaptur
     assert "dropped by GeneratorExit" in caplog.text
 
 
-@pytest.mark.parametrize(
-    ("answer", "logged"),
-    [
-        (error(409, "request-id-conflict"), "is not charged"),
-        (lambda exchange: exchange.send(202, mocks.RECEIPT | {"unfinished": "b has refused"}), "b has refused"),
-    ],
-)
-def test_work_that_is_not_charged_in_full_is_logged(
-    caplog: pytest.LogCaptureFixture, answer: Answer, logged: str
+def test_a_settlement_is_sent_until_it_has_a_response(clients: Clients) -> None:
+    def test(driver: Driver) -> None:
+        is_down = True
+        script = mocks.Script([ok, lambda exchange: (DOWN if is_down else ok)(exchange)])
+        with mocks.running(["mock"], script) as urls:
+            found = [driver.call(call) for call in (client(urls, timeout=1), reserve("a"), SETTLE, hold("close"))]
+            assert found == [None, None, "OutcomeUnknown 503 no-majority", "OutcomeUnknown 0 outcome-unknown"]
+            is_down = False
+            deadline = time.monotonic() + mocks.WAIT_SECONDS
+            while driver.call(hold("status")) != "settled":
+                assert time.monotonic() < deadline
+            assert driver.call(hold("close")) is None
+        assert len({(each.key, each.text) for each in script.seen[1:]}) == 1
+
+    clients.each(test)
+
+
+def test_settlements_without_a_response_are_bounded_and_stay_with_their_process(
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    script = mocks.Script([lambda exchange: (answer if "settle" in exchange.path else ok)(exchange)])
-    program = 'await client.reserve({ a: { by: -1 } }, (hold) => { hold.note = "😀".slice(0, 1); });'
+    monkeypatch.setattr("holdfast._resending._UNSETTLED_MAX", 1)
+    script = mocks.Script([ok, DOWN])
+    with mocks.running(["mock"], script) as urls:
+        own = Client(urls, timeout=0)
+        with pytest.raises(OutcomeUnknown), own.reserve({"a": {"by": -1}}) as held:
+            held.cost = 1
+        with pytest.raises(NotCommitted, match="earlier settlements"), own.reserve({"b": {"by": -1}}):
+            pytest.fail("the block has run")
+        with pytest.raises(OutcomeUnknown, match=f"{held.name} on a"):
+            own.close()
+        with monkeypatch.context() as child:
+            child.setattr(os, "getpid", lambda: 0)
+            own.close()
+        # A day after its holds have run out, a ledger would refuse it.
+        held._late_at = 0
+        with pytest.raises(OutcomeUnknown, match="too late"):
+            held.settle()
+        own.close()
+    assert (held.state, {each.summary for each in script.seen}) == ("failed", {"reserve a", "settle a", "release a"})
+
+
+def test_resending_keeps_no_process_alive() -> None:
+    python = """import holdfast, sys
+with holdfast.Client(sys.argv[1]).reserve({"a": {"by": -1}}) as hold:
+    hold.cost = 1"""
+    program = "await client.reserve({ a: { by: -1 } }, (hold) => { hold.cost = 1; }).catch(() => {});"
+    script = mocks.Script([lambda exchange: (DOWN if "settle" in exchange.path else ok)(exchange)])
     with mocks.running(["mock"], script) as [url]:
-        assert logged in javascript(program, url)
-        Client(url).open_reservation({"a": {"by": -1}}).settle()
-    assert logged in caplog.text
-    assert script.seen[1].body["note"] == "\ufffd"
+        ended = subprocess.run([sys.executable, "-c", python, url], capture_output=True, text=True, timeout=120)
+        assert "keeps sending it" in ended.stderr and "keeps sending it" in javascript(program, url)
 
 
-def test_javascript_charges_whatever_members_are_set() -> None:
-    program = """
-        const call = (members) => client.reserve({ a: { by: -100 } }, (hold) => Object.assign(hold, members));
-        assert.equal((await call({ host: "gpt" })).host, "gpt");
-        assert.equal((await call({ cost: 3, costs: 9, state: "mine", settle: true })).state, "mine");
-        await assert.rejects(call({ costs: 5 }), /the estimate was charged.*costs/);
-        await assert.rejects(call({ cots: 5 }), /the estimate was charged.*cots/);"""
-    script = mocks.Script([ok])
-    with mocks.running(["mock"], script) as [url]:
-        assert "“host” has no effect" in javascript(program, url)
-    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100, -3, -100, -100]
-
-
-# The node's answers to one call after another, and what each call sends.
-REFUSALS: dict[str, list[tuple[list[Answer], list[str]]]] = {
-    "a refusing ledger is asked first, until it accepts": [
-        ([results("ok", "refused"), ok], ["reserve credit quota", "release credit"]),
-        ([results("refused")], ["reserve quota"]),
-        ([ok, ok], ["reserve quota", "reserve credit"]),
-        ([ok], ["reserve credit quota"]),
-    ],
-    "of two, the one that goes on refusing ends up first": [
-        ([results("refused", "refused")], ["reserve credit quota"]),
-        ([ok, results("refused"), ok], ["reserve credit", "reserve quota", "release credit"]),
-        ([results("refused")], ["reserve quota"]),
-    ],
-}
-
-
-@pytest.mark.parametrize("name", REFUSALS)
-def test_refusals(clients: Clients, name: str) -> None:
-    calls = REFUSALS[name]
+def test_a_pending_transfer_has_an_unknown_outcome(clients: Clients) -> None:
+    def pending(exchange: mocks.Exchange) -> None:
+        exchange.send(202, mocks.RECEIPT | {"reply": {"balance": 5}, "unfinished": "it is under way"})
 
     def test(driver: Driver) -> None:
-        answers = [answer for own, _ in calls for answer in own]
-        _, seen = perform(driver, answers, [reserve("credit", "quota")] * len(calls))
-        assert [each.summary for each in seen] == [request for _, sent in calls for request in sent]
+        change = {"id": "b", "by": 1}
+        calls = [transfer("a", change, key="k"), transfer("a", change, key="k"), transfer("a", change, wait=0)]
+        calls += [reserve("a"), hold("append"), SETTLE, hold("status"), SETTLE]
+        found, seen = perform(driver, [pending, DOWN, pending, ok, pending, ok], calls)
+        unknown = "OutcomeUnknown 202 unfinished"
+        assert found == [unknown, "OutcomeUnknown 503 no-majority", 5, None, None, unknown, "settled", None]
+        assert [each.path.partition("wait=")[2] for each in seen] == ["10", "10", "0", "", "10", "10"]
 
     clients.each(test)
 
@@ -311,7 +318,7 @@ LATE: dict[str, tuple[dict[str, Any], list[Answer], str | None, int]] = {
     "a long hold is not renewed": ({"release_in": 3_600}, [*DELAY, ok], None, 1),
     "a late response": ({}, [*DELAY, ok], None, 2),
     "a late lookup": ({"key": "call"}, [ok, *DELAY, UNUSED, ok, UNUSED], None, 2),
-    "the credit was spent meanwhile": ({}, [*DELAY, ok, results("refused"), ok], REFUSED, 2),
+    "the credit was spent meanwhile": ({}, [*DELAY, ok, error(422, "refused"), ok], REFUSED, 2),
     "the renewal fails": ({}, [*DELAY, ok, DOWN, ok], "NotCommitted 503 no-majority", 2),
     "every response is late": ({}, [*DELAY, ok] * 4, "NotCommitted 0 timed-out", 4),
 }
@@ -323,109 +330,24 @@ def test_a_hold_that_may_have_expired_is_renewed_before_the_work(clients: Client
 
     def test(driver: Driver) -> None:
         found, seen = perform(driver, answers, [reserve("a", **{"release_in": 1, **options})])
-        sent = [each.body["requests"][0] for each in seen if each.summary == "reserve a"]
+        sent = [each for each in seen if each.summary == "reserve a"]
         assert found == [result]
-        assert len({each["key"] for each in sent}) == count
-        assert len({each["payload"]["hold"] for each in sent}) == 1
+        assert len({each.key for each in sent}) == count
+        assert len({each.body["hold"] for each in sent}) == 1
         assert (seen[-1].summary == "release a") == bool(result)
 
     clients.each(test)
 
 
-def reserved_on_both(exchange: mocks.Exchange) -> None:
-    exchange.send(200, {"results": [{"status": 200, "body": mocks.RECEIPT | {"reply": {"held": 100}}}] * 2})
-
-
-def no_holds(exchange: mocks.Exchange) -> None:
-    exchange.send(200, {"reply": {"holds": []}})
-
-
-@pytest.mark.parametrize(("oldest", "result"), [(701, None), (702, "HoldfastError 409 request-id-conflict")])
-def test_a_settlement_is_found_up_to_the_edge_of_trimmed_history(
-    clients: Clients, oldest: int, result: str | None
-) -> None:
-    settled = {"type": "settled", "requestID": "settle:call", "data": {"hold": "h", "estimate": -1}}
-
-    def history(exchange: mocks.Exchange) -> None:
-        if exchange.command == "POST":
-            return ok(exchange)
-        if "/events" not in exchange.path:
-            return exchange.send(200, {"revision": 1_000})
-        after, limit = map(int, re.findall(r"=(\d+)", exchange.path))
-        if after + 1 < oldest:
-            return error(410, "history-trimmed")(exchange)
-        revisions = range(after + 1, after + 1 + min(limit, 100))
-        events = [{"revision": each, "type": "added", **(settled if each == 701 else {})} for each in revisions]
-        return exchange.send(200, {"events": events})
-
-    def test(driver: Driver) -> None:
-        answers = [reserved_on_both, no_holds, outcomes("unused", "accepted"), history]
-        found, seen = perform(driver, answers, [reserve("a", "b", key="call")])
-        assert (found, seen[-1].summary) == ([result], "release a b" if result else "events b")
-
-    clients.each(test)
-
-
-def test_javascript_does_not_charge_the_estimate_for_a_generator_that_has_not_started() -> None:
-    program = """
-        const call = (work) => client.reserve({ a: { by: -100 } }, work);
-        const unread = [async function* () {}, function* () {}, () => unread[0](), async () => unread[0]()];
-        for (const work of unread) await assert.rejects(call(work), /unread stream/);
-        for (const result of [[1], [1].values(), new Response("a"), null]) await call(() => result);
-        await call((hold) => ((hold.cost = 5), unread[0]()));"""
-    script = mocks.Script([ok])
-    with mocks.running(["mock"], script) as [url]:
-        assert javascript(program, url).count("nothing was charged") == 4
-    assert [each.summary for each in script.seen[:8]] == ["reserve a", "release a"] * 4
-    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [*[-100] * 4, -5]
-
-
-@pytest.mark.parametrize("stream", ['Readable.from(["a"])', 'new Response("a").body'])
-def test_javascript_charges_the_estimate_for_a_stream_and_warns_once(stream: str) -> None:
-    program = f"""
-        const {{ Readable }} = await import("node:stream");
-        const {{ text }} = await import("node:stream/consumers");
-        const call = (work) => client.reserve({{ a: {{ by: -100 }} }}, work);
-        await call((hold) => ((hold.cost = 5), {stream}));
-        console.warn("so far nothing");
-        for (const work of [() => {stream}, async () => {stream}]) assert.equal(await text(await call(work)), "a");"""
-    script = mocks.Script([ok])
-    with mocks.running(["mock"], script) as [url]:
-        first, second = javascript(program, url).splitlines()
-    assert first == "so far nothing" and "returned a stream without setting a cost" in second
-    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-5, -100, -100]
-
-
-def test_javascript_charges_for_a_result_that_may_have_been_read() -> None:
-    program = """
-        const { PassThrough, Readable } = await import("node:stream");
-        const call = async (result, read) => {
-          const work = async () => (await read?.(), result);
-          assert.equal(await client.reserve({ a: { by: -100 } }, work), result);
-        };
-        async function* words() { yield "a"; }
-        for (const stream of [words(), (function* () {})(), new Response("a").body, Readable.from([])]) {
-          await call(stream, async () => { for await (const _ of stream); });
-        }
-        const [begun, locked] = [words(), new ReadableStream()];
-        await call(begun, () => begun.next());
-        locked.getReader();
-        const page = { data: ["a"], [Symbol.asyncIterator]: words };
-        for (const result of [locked, page, new PassThrough().end("a")]) await call(result);"""
-    script = mocks.Script([ok])
-    with mocks.running(["mock"], script) as [url]:
-        assert "returned a generator" in javascript(program, url)
-    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100] * 8
-
-
 def test_a_shortened_note_and_a_late_cost_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     program = """
-        const hold = await client.reserve({ a: { by: -1 } }, (hold) => Object.assign(hold, { note: "x".repeat(257) }));
+        const fields = { cost: 1, note: "x".repeat(257) };
+        const hold = await client.reserve({ a: { by: -1 } }, (hold) => Object.assign(hold, fields));
         assert.throws(() => { hold.cost = 1; }, /has ended/);"""
     with mocks.running(["mock"], mocks.Script([ok])) as [url]:
         logged = javascript(program, url)
         with Client(url).reserve({"a": {"by": -1}}) as held:
-            held.note = "x" * 257
+            held.cost, held.note = 1, "x" * 257
     with pytest.raises(RuntimeError, match="has ended"):
         held.cost = 1
     for text in (logged, caplog.text):

@@ -24,7 +24,7 @@ WRONG_VALUES = {
     "date": "new Date(0)",
     "map": 'new Map([["max", 7]])',
 }
-# JSON has a form for these, so the node checks their type. It leaves a function out, with a warning.
+# JSON has a form for these, so the node checks their type.
 NO_NUMBER = "empty word false true array object date"
 NO_STRING = "number false true array object"
 NO_OBJECT = "empty word number false true array date"
@@ -33,20 +33,18 @@ ROLES = {
     "id": Role('"a:@t"', {RIGHT: "word date", AS_STRING: "number false true", REJECTED: "empty array"}),
     # JavaScript converts it before the client sees it.
     "objectKey": Role('"a:@t"', {RIGHT: " ".join(WRONG_VALUES.keys() - {"undefined"})}),
-    "increment": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function"}),
+    "increment": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER}"}),
     # A missing amount or body is left to the node, so that it does not stop the rest of a batch.
-    "amount": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function undefined null"}),
-    "field": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function undefined null"}),
-    "estimate": Role("-5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} function"}),
+    "amount": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} undefined null"}),
+    "field": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} undefined null"}),
+    "estimate": Role("-5", {RIGHT: "number", REJECTED: f"{NO_NUMBER}"}),
     "cost": Role("4", {RIGHT: "number"}),
-    # A ledger without a cost pays its estimate.
-    "costs": Role("4", {RIGHT: "number", "5": "object"}),
-    "receiver": Role('"b"', {RIGHT: "word date", REJECTED: f"{NO_STRING} empty function undefined null"}),
+    "period": Role('"day"', {OMITTED: "undefined null", REJECTED: f"{NO_STRING} empty word date"}),
+    "receiver": Role('"b"', {RIGHT: "word date", REJECTED: f"{NO_STRING} empty undefined null"}),
     "limit": Role("9", {RIGHT: "number", OMITTED: "undefined null", REJECTED: NO_NUMBER}),
-    "addBody": Role("{ by: 5 }", {REJECTED: f"{NO_OBJECT} object function undefined null"}),
-    "reserveBody": Role('{ hold: "h", by: 5 }', {REJECTED: f"{NO_OBJECT} object function undefined null"}),
-    "releaseBody": Role('{ hold: "h" }', {REJECTED: f"{NO_OBJECT} object function undefined null"}),
-    "hold": Role('"h"', {RIGHT: "word date", REJECTED: f"{NO_STRING} empty function undefined null"}),
+    "reserveBody": Role('{ hold: "h", by: 5 }', {REJECTED: f"{NO_OBJECT} object undefined null"}),
+    "releaseBody": Role('{ hold: "h" }', {REJECTED: f"{NO_OBJECT} object undefined null"}),
+    "hold": Role('"h"', {RIGHT: "word date", REJECTED: f"{NO_STRING} empty undefined null"}),
     # A query that needs no field may skip its body, as in `balance(undefined, options)`.
     "queryBody": Role("{}", {RIGHT: "object", "{}": "undefined null"}),
     "options": Role("{}", {RIGHT: "object", "{}": "undefined false"}),
@@ -60,8 +58,7 @@ ROLES = {
     "callKey": Role('"k"', {RIGHT: "word", OMITTED: "undefined"}),
     "ifRevision": Role("3", {RIGHT: "number", OMITTED: "undefined", REJECTED: f"{NO_NUMBER} function promise map"}),
     "preparedRevision": Role("3", {RIGHT: "number", OMITTED: "undefined null", REJECTED: NO_NUMBER}),
-    "wait": Role("3", {RIGHT: "number", OMITTED: "undefined", REJECTED: "null"}),
-    "holdWait": Role("3", {RIGHT: "number", OMITTED: "undefined null false"}),
+    "wait": Role("3", {RIGHT: "number", OMITTED: "undefined null"}),
     "at": Role(
         "new Date()",
         {RIGHT: "date", OMITTED: "undefined", REJECTED: "null word number NaN false true object function promise map"},
@@ -85,14 +82,12 @@ ROLES = {
     ),
     "tag": Role('"@a"', {OMITTED: "undefined null false", REJECTED: "empty word number true array date"}),
     "expression": Role('"balance"', {'""': "undefined", AS_STRING: " ".join(WRONG_VALUES.keys() - {"undefined"})}),
-    "parameter": Role(
-        "1", {RIGHT: "null empty word number false true array object date", REJECTED: "undefined function"}
-    ),
+    "parameter": Role("1", {RIGHT: "null empty word number false true array object date", REJECTED: "undefined"}),
     "requests": Role("[counter.prepare.add(1)]", {NOTHING: "empty array"}),
     "atomicRequests": Role("[counter.prepare.add(1)]"),
     "request": Role("counter.prepare.add(1)"),
     "estimates": Role('{ "a:@t": { by: -5 } }'),
-    "work": Role("() => 7", {RIGHT: "function"}),
+    "work": Role("(hold) => { hold.cost = 1; }", {RIGHT: "function"}),
     "setting": Role("9_000", {RIGHT: "number", OMITTED: "undefined null"}),
 }
 
@@ -101,20 +96,20 @@ PREPARE = "{ <preparedKey key> <preparedRevision ifRevision> <stray> }"
 LIMITS = "<limit min> <limit max>"
 FILTERS = "<filter where> <filter prefix> <tag tag>"
 ALSO = "also: [{ <receiver id> <field by> }]"
-HOLD_OPTIONS = "{ <callKey key> <limit releaseIn> <holdWait waitSeconds> <stray> }"
+HOLD_OPTIONS = "{ <callKey key> <limit releaseIn> <wait waitSeconds> <stray> }"
 
 # The forms of the first argument of each command.
 COMMANDS = {
     "counter.increment": ["<increment>", "{ <field by> <stray> }"],
     "counter.add": ["<amount>", f"{{ <field by> {LIMITS} <limit expiresIn> <stray> }}"],
     "counter.set": ["<amount>", "{ <field to> <stray> }"],
-    "ledger.add": ["<addBody>", f"{{ <field by> {LIMITS} {ALSO}, <stray> }}"],
+    "ledger.increment": ["<increment>"],
+    "ledger.add": ["<amount>", f"{{ <field by> {LIMITS} {ALSO}, <stray> }}"],
     "ledger.reserve": ["<reserveBody>", f"{{ <hold hold> <field by> {LIMITS} <limit releaseIn> <stray> }}"],
     "ledger.settle": ["<reserveBody>", f"{{ <hold hold> <field by> {ALSO}, <stray> }}"],
     "ledger.release": ["<releaseBody>", "{ <hold hold> <stray> }"],
 }
 RIGHT_BODIES = dict.fromkeys(COMMANDS, "5") | {
-    "ledger.add": "{ by: 5 }",
     "ledger.reserve": '{ hold: "h", by: 5 }',
     "ledger.settle": '{ hold: "h", by: 5 }',
     "ledger.release": '{ hold: "h" }',
@@ -152,15 +147,14 @@ def forms() -> dict[str, list[str]]:
             f"{method}({COMMANDS[method][0]}, {{}})",
             *endings(f"{method}({{ {'to' if 'set' in method else 'by'}: 5 }}, ", SEND),
         ]
-    for method in ("counter.increment", "counter.add"):
-        table[method] += [f"{method}(5, {{ {LIMITS} <limit expiresIn> }})"]
+    for method in ("counter.increment", "counter.add", "ledger.increment", "ledger.add"):
+        table[method] += [f"{method}(5, {{ {LIMITS} <limit expiresIn> }})", f"{method}(5, {{ max: 9, <period per> }})"]
         table[prepared(method)] += in_requests(f"{prepared(method)}(5, {{ {LIMITS} <limit expiresIn> }})")
-    table["counter.ttl"] = endings("counter.ttl(", "{ <stray> }")
-    table["counter.get"] = endings("counter.get(", "{ <stray> }")
-    table["counter.prepare.get"] = in_requests("counter.prepare.get(<index>)") + in_requests(
-        "counter.prepare.get({ <stray> })"
-    )
     for name in ("counter", "ledger"):
+        table[f"{name}.ttl"] = endings(f"{name}.ttl(", "{ <stray> }")
+        table[f"{name}.get"] = endings(f"{name}.get(", "{ <stray> }")
+        table[f"{name}.prepare.get"] = in_requests(f"{name}.prepare.get(<index>)")
+        table[f"{name}.prepare.get"] += in_requests(f"{name}.prepare.get({{ <stray> }})")
         kind = f"client.{name}"
         table[kind] = [f"{kind}(<id>, <index>).erase()", f"{kind}(<id>, {{ <stray> }}).state()"]
         table[kind] += in_requests(f"{kind}(<id>).prepare.balance()")
@@ -173,28 +167,27 @@ def forms() -> dict[str, list[str]]:
         table[f"{kind}.entities"] = endings(f"{kind}.entities(", f"{{ {FILTERS} <count limit> <stray> }}")
         table[f"{kind}.entities"] += [f'{kind}.entities({{ where: "balance = :a", params: {{ <parameter a> }} }})']
         table[f"{kind}.select"] = endings(f"{kind}.select(<expression>, ", f"{{ {FILTERS} <count limit> <stray> }}")
-        table[f"{kind}.aggregate"] = endings(f"{kind}.aggregate(", f"{{ {FILTERS} <expression sum> <stray limit> }}")
+        table[f"{kind}.aggregate"] = endings(f"{kind}.aggregate(", f"{{ {FILTERS} <expression sum> <stray> }}")
         table[f"{kind}.aggregate"] += [f'{kind}.aggregate({{ groupBy: "balance", <stray> }})']
         for feed in ("events", "follow"):
             table[f"{kind}.{feed}"] = endings(f"{kind}.{feed}(", "{ <position after> <stray> }")
     for method, work in (("client.reserve", "<work>, "), ("client.openReservation", "")):
         table[method] = endings(f"{method}(<estimates>, {work}", HOLD_OPTIONS)
-        for options in ("{}", "{ atomic: true }"):
-            table[method] += [
-                f"{method}({{ [<objectKey>]: {{ <estimate by> {LIMITS} <stray> }} }}, {work}{options})",
-                f"{method}(new Map([[<id>, {{ by: -5 }}]]), {work}{options})",
-            ]
+        table[method] += [
+            f"{method}({{ [<objectKey>]: {{ <estimate by> {LIMITS} <stray> }} }}, {work}{{}})",
+            f"{method}(new Map([[<id>, {{ by: -5 }}]]), {work}{{}})",
+        ]
     table["client.batch"] = [
         *endings("client.batch(<requests>, ", "{ <wait waitSeconds> <stray> }"),
         "client.batch([<request>])",
     ]
     table["client.atomic"] = endings("client.atomic(<atomicRequests>, ", "{ <key key> <wait waitSeconds> <stray> }")
     table["client.atomic"] += ["client.atomic([<request>])"]
-    table["hold.cost"] = ["settled(client, { <costs cost> })", "settled(client, { cost: { <cost a> } })"]
-    table["hold.also"] = [f"settled(client, {{ {ALSO} }})"]
+    table["hold.cost"] = ["settled(client, { <cost cost> })", "settled(client, { cost: { <cost a> } })"]
+    table["hold.also"] = [f"settled(client, {{ cost: 1, {ALSO} }})"]
     table["client.constructor"] = [
         'new Client(url, <options>).counter("a").get()',
-        'new Client(url, { <setting timeoutMilliseconds> <setting connectionsMax> }).counter("a").get()',
+        'new Client(url, { <setting timeoutMilliseconds> <setting connectionsMax> <stray> }).counter("a").get()',
     ]
     return table
 
@@ -203,7 +196,7 @@ TABLE = Table(
     forms(),
     ROLES,
     WRONG_VALUES,
-    strays=["min", "max", "limit", "expiresIn", "expires_in", "ttl", "releaseIn", "at", "since", "ifRevision"],
+    strays=["min", "max", "limit", "expiresIn", "expires_in", "releaseIn", "at", "ifRevision", "idempotencyKey"],
     named=lambda name, value: f"{name}: {value}",
     to_string="String",
 )
@@ -212,6 +205,7 @@ WITHOUT_ARGUMENTS = {
     "client.close",
     "hold.settle",
     "hold.release",
+    "hold.get",
     "hold.state",
     "hold.name",
     "hold.receipt",

@@ -36,9 +36,12 @@ ROLES = {
     # A missing amount or body is left to the node, so that it does not stop the rest of a batch.
     "amount": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
     "field": Role("5", {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
-    "estimate": Role("-5", {RIGHT: "number", REJECTED: NO_NUMBER}),
+    "estimate": Role("-5", {RIGHT: "number"}),
+    "period": Role('"day"', {OMITTED: "None", REJECTED: f"{NO_STRING} empty word"}),
+    "addNote": Role('"n"', {RIGHT: "word empty", OMITTED: "None", REJECTED: NO_STRING}),
+    "atomic": Role("True", {"True": "word number nan True function time"}),
     "cost": Role("4", {RIGHT: "number"}),
-    "costs": Role("4", {RIGHT: "number", "5": "dict"}),
+    "costs": Role("4", {RIGHT: "number"}),
     "receiver": Role('"b"', {RIGHT: "word", REJECTED: f"{NO_STRING} empty None"}),
     "holdReceiver": Role('"b"', {RIGHT: "word", AS_STRING: "number", REJECTED: "empty"}),
     "limit": Role("9", {RIGHT: "number", OMITTED: "None", REJECTED: NO_NUMBER}),
@@ -46,7 +49,6 @@ ROLES = {
     "byBody": Role('{"by": 5}', {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
     "toBody": Role('{"to": 5}', {RIGHT: "number", REJECTED: f"{NO_NUMBER} None"}),
     "secondBody": Role("None", {RIGHT: "None"}),
-    "addBody": Role('{"by": 5}', {REJECTED: f"{NO_OBJECT} dict None"}),
     "reserveBody": Role('{"hold": "h", "by": 5}', {REJECTED: f"{NO_OBJECT} dict None"}),
     "releaseBody": Role('{"hold": "h"}', {REJECTED: f"{NO_OBJECT} dict None"}),
     "hold": Role('"h"', {RIGHT: "word", REJECTED: f"{NO_STRING} empty None"}),
@@ -82,6 +84,7 @@ ROLES = {
 SEND = "<key key> <ifRevision if_revision> <wait wait> <stray>"
 PREPARE = "<preparedKey key> <preparedRevision if_revision> <stray>"
 LIMITS = "<limit min> <limit max>"
+WINDOWS = [f"<amount>, {LIMITS} <limit expires_in>", "5, max=9, <period per>"]
 LIST = "<filter where> <filter prefix> <tag tag> <params params>"
 ALSO = "also=[dict(<receiver id> <field by>)],"
 
@@ -89,27 +92,27 @@ ALSO = "also=[dict(<receiver id> <field by>)],"
 COMMANDS = {
     "counter.increment": [
         "<amount>,",
-        f"<amount>, {LIMITS} <limit expires_in>",
+        *WINDOWS,
         "<amount by>",
         "<byBody body>",
         "5, <secondBody body>",
         "dict(<field by> <stray>),",
     ],
     "counter.add": [
-        f"<amount>, {LIMITS} <limit expires_in>",
+        *WINDOWS,
         "<byBody body>",
         "5, <secondBody body>",
         f"dict(<field by> {LIMITS} <limit expiresIn> <stray>),",
         "dict(by=5, <stray>), min=1, max=9,",
     ],
     "counter.set": ["<amount to>", "<toBody body>", "5, <secondBody body>", "dict(<field to> <stray>),"],
-    "ledger.add": ["<addBody body>", f"dict(<field by> {LIMITS} {ALSO} <stray>),"],
+    "ledger.add": [*WINDOWS, "<byBody body>", "5, <addNote note>", f"dict(<field by> {LIMITS} {ALSO} <stray>),"],
+    "ledger.increment": [*WINDOWS, "<byBody body>", "5, <addNote note>"],
     "ledger.reserve": ["<reserveBody body>", f"dict(<hold hold> <field by> {LIMITS} <limit releaseIn> <stray>),"],
     "ledger.settle": ["<reserveBody body>", f"dict(<hold hold> <field by> {ALSO} <stray>),"],
     "ledger.release": ["<releaseBody body>", "dict(<hold hold> <stray>),"],
 }
 RIGHT_BODIES = dict.fromkeys(COMMANDS, "5,") | {
-    "ledger.add": "dict(by=5),",
     "ledger.reserve": 'dict(hold="h", by=5),',
     "ledger.settle": 'dict(hold="h", by=5),',
     "ledger.release": 'dict(hold="h"),',
@@ -135,10 +138,10 @@ def forms() -> dict[str, list[str]]:
     for method in QUERIES:
         table[method] = [f"{method}(<queryBody body> <flag is_local> <stray>)", f"{method}(dict(<stray>))"]
         table[prepared(method)] = in_requests(f"{prepared(method)}(<queryBody body> <stray>)")
-    table["counter.get"] = ["counter.get(<flag is_local> <stray>)"]
-    table["counter.ttl"] = ["counter.ttl(<stray>)"]
-    table["counter.prepare.get"] = in_requests("counter.prepare.get(<stray>)")
     for name in ("counter", "ledger"):
+        table[f"{name}.get"] = [f"{name}.get(<flag is_local> <stray>)"]
+        table[f"{name}.ttl"] = [f"{name}.ttl(<stray>)"]
+        table[f"{name}.prepare.get"] = in_requests(f"{name}.prepare.get(<stray>)")
         kind = f"client.{name}"
         table[kind] = [f"{kind}(<id>).erase()", f"{kind}(<id>, <stray>).state()"]
         table[kind] += in_requests(f"{kind}(<id>).prepare.balance()")
@@ -159,15 +162,15 @@ def forms() -> dict[str, list[str]]:
             table[f"{kind}.{feed}"] = [f"{kind}.{feed}(<position after> <stray>)"]
             table[f"{kind}.{feed}"] += [f"client.counter.{feed}(<types types>)"]
     for method in ("client.reserve", "client.open_reservation"):
-        options = "<key key> <releaseIn release_in> <holdWait wait> <note note> <flag strict> <flag atomic> <stray>"
+        options = "<key key> <releaseIn release_in> <holdWait wait> <note note> <flag strict> <atomic atomic> <stray>"
         table[method] = [f"{method}(<estimates estimates> {options})"]
         estimates = f"{{<id>: dict(<estimate by> {LIMITS} <stray>)}}"
-        table[method] += [f"{method}({estimates})", f"{method}({estimates}, atomic=True)"]
+        table[method] += [f"{method}({estimates})"]
     table["client.batch"] = ["client.batch(<requests requests> <wait wait> <stray>)", "client.batch([<request>])"]
     table["client.atomic"] = ["client.atomic(<atomicRequests requests> <key key> <wait wait> <stray>)"]
     table["client.atomic"] += ["client.atomic([<request>])"]
     table["hold.cost"] = ["settled(client, <costs cost>)", "settled(client, cost=dict(<cost a>))"]
-    table["hold.also"] = ["settled(client, also=[dict(<holdReceiver id> <field by>)])"]
+    table["hold.also"] = ["settled(client, cost=1, also=[dict(<holdReceiver id> <field by>)])"]
     table["client.__init__"] = ['connected(<setting timeout> <setting connections_max> <stray>).counter("a").get()']
     return table
 
@@ -176,7 +179,7 @@ TABLE = Table(
     forms(),
     ROLES,
     WRONG_VALUES,
-    strays=["min", "max", "limit", "expiresIn", "expires_in", "ttl", "releaseIn", "at", "since", "ifRevision"],
+    strays=["min", "max", "limit", "expiresIn", "expires_in", "releaseIn", "at", "ifRevision", "idempotencyKey"],
     named=lambda name, value: f"{name}={value}",
     to_string="str",
 )
@@ -212,10 +215,12 @@ async def finish(result: Any) -> Any:
     if isinstance(result, AsyncIterator):
         return [each async for each in result]
     if hasattr(result, "gen") and hasattr(result, "__aenter__"):
-        async with result:
+        async with result as hold:
+            hold.cost = 1
             return None
     if hasattr(result, "gen"):
-        with result:
+        with result as hold:
+            hold.cost = 1
             return None
     return list(result) if isinstance(result, Iterator) else result
 

@@ -2,7 +2,7 @@
 
 A form is the source of a call, with slots for its arguments: `<role>` for a positional one, and `<role name>` for a
 named one. With a wrong value in a slot, the call must raise an error and send nothing, unless its role lists another
-outcome. `<stray>` marks a place where a caller might put a limit or a time, which must never be dropped.
+outcome. `<stray>` marks a place where a caller might put an option or a field, which must never be dropped.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ AS_STRING = "sends what the call sends for the value's string"
 RIGHT = "is no wrong value here"
 NOTHING = "has nothing to send"
 RAISES = "raises an error and sends nothing"
-KEPT = "raises an error and sends nothing, or sends the value"
+KEPT = "raises an error and sends nothing, or sends the value for a node to use or reject"
 
 SLOT = re.compile(r"<(\w+)(?: (\S+?))?>")
 STRAY_VALUE = "7731"
@@ -55,7 +55,7 @@ class Table:
     forms: dict[str, list[str]]
     roles: dict[str, Role]
     wrong_values: dict[str, str]
-    # The names of limits and times.
+    # The names of options that a call may lack.
     strays: list[str]
     # Writes a named argument.
     named: Callable[[str, str], str]
@@ -76,11 +76,10 @@ class Table:
     def _cases(self, form: str, slot: re.Match[str]) -> Iterator[Case]:
         right = self._filled(form)
         if slot[1] == "stray":
-            # The slot's name is the one stray that the call may ignore.
             for name in self.strays:
                 if self.named(name, "") not in right:
                     source = self._filled(form, slot, f"{self.named(name, STRAY_VALUE)},")
-                    yield Case(source, OMITTED if name == slot[2] else KEPT, right, f"stray {name}")
+                    yield Case(source, KEPT, right, f"stray {name}")
             return
         for name, value in self.wrong_values.items():
             source = self._filled(form, slot, self._argument(slot, value))
@@ -122,10 +121,12 @@ def succeed(exchange: mocks.Exchange) -> None:
     """Its fields serve every call, except for a stream, which it ends with an error."""
     if "event-stream" in exchange.headers.get("Accept", ""):
         return exchange.send(403, mocks.error_of("forbidden"))
-    fields = mocks.RECEIPT | {"reply": {"held": 1, "holds": []}, "outcome": "unused"}
+    fields = mocks.RECEIPT | {"reply": {"held": 1, "holds": []}, "payment": {"outcome": "unpaid"}}
     parts = exchange.seen.body if re.search("/v1/(batch|atomic)", exchange.path) else {}
     results = [fields | {"status": 200, "body": fields} for _ in parts.get("requests", parts.get("commands", []))]
-    pages = {"entities": [], "next": None, "events": [], "more": False, "position": "p", "results": results}
+    pages = {"entities": [], "next": None, "events": [], "more": False, "position": "p"}
+    if parts:
+        fields = fields | {"results": results}
     return exchange.send(200, fields | pages | {"state": {}, "revision": 1, "count": 1, "timers": []})
 
 
@@ -141,7 +142,7 @@ def mistakes(table: Table, run: Callable[[list[str], str], list[bool]], node_url
     for seen in script.seen:
         _, number, path = seen.path.split("/", 2)
         source = sources[int(number)]
-        if source.startswith(ON_HOLD) and path == "v1/batch":
+        if source.startswith(ON_HOLD) and path.endswith(("/reserve", "v1/batch")):
             continue
         names = ("Idempotency-Key", "If-Match", "Authorization")
         headers = {name: seen.headers[name] for name in names if name in seen.headers}

@@ -53,21 +53,25 @@ struct PythonSource {
         // Programs may pass `body` by name, so that parameter stays, and the amount needs a default.
         let amount = "\(form.field): int | \(body)" + (form.hasDefault ? " = _OMITTED" : " | None = None")
         let limits =
-            form.hasLimits ? "min: int | None = None, max: int | None = None, expires_in: int | None = None, " : ""
+            form.hasLimits
+            ? "min: int | None = None, max: int | None = None, expires_in: _Seconds | None = None, per: _Period | None = None, "
+            : ""
         return
-            "self, \(amount), *, \(limits)body: \(body) | None = \(form.hasDefault ? "_OMITTED" : "None"), \(options)"
+            "self, \(amount), *, \(limits)\(form.hasNote ? "note: str | None = None, " : "")body: \(body) | None = \(form.hasDefault ? "_OMITTED" : "None"), \(options)"
     }
 
     /// The expressions that make a message's name and body from its parameters.
-    private func arguments(of message: TypedClient.Message) -> String {
+    private func arguments(of message: TypedClient.Message, to kind: TypedClient.Kind) -> String {
         let name = Words.quoted(message.name)
         guard let form = message.shortForm else {
             // A node rejects a missing body that it needs. In a batch, that fails only its own command.
             return name + (message.isBodyObject && !message.isBodyNeeded ? ", _optional_body(body)" : ", body")
         }
-        let limits = form.hasLimits ? ", min=min, max=max, expiresIn=expires_in" : ""
-        if form.hasDefault { return "*_increment(\(form.field), body\(limits))" }
-        return "\(name), _counter_body(\(Words.quoted(form.field)), \(form.field), body\(limits))"
+        let limits =
+            (form.hasLimits ? ", min=min, max=max, expiresIn=expires_in, per=per" : "")
+            + (form.hasNote ? ", note=note" : "")
+        if form.hasDefault { return "*_increment(\(Words.quoted(kind.name)), \(form.field), body\(limits))" }
+        return "\(name), _amount_body(\(Words.quoted(form.field)), \(form.field), body\(limits))"
     }
 
     private func result(of message: TypedClient.Message) -> String {
@@ -75,10 +79,10 @@ struct PythonSource {
     }
 
     private func preparer(_ kind: TypedClient.Kind) -> [String] {
-        let get = kind.isCounter ? ["", "    def get(self) -> Prepared[int]:", "        return self.balance()"] : []
+        let get = kind.builtIn == nil ? [] : ["", "    def get(self) -> Prepared[int]:", "        return self._get()"]
         return ["class _\(kind.type)Preparer(_Preparer):", "    \"\"\"For batches of the kind `\(kind.name)`.\"\"\""]
             + methods(of: kind).messages.flatMap { method, message -> [String] in
-                let arguments = arguments(of: message)
+                let arguments = arguments(of: message, to: kind)
                 let call = message.isQuery ? "_ask(\(arguments))" : "_send(\(arguments), key, if_revision)"
                 return [
                     "", "    def \(method)(\(parameters(of: message))) -> Prepared[\(result(of: message))]:",
@@ -119,23 +123,23 @@ struct PythonSource {
                     "        \"\"\"\(summary)The refusal is \(type(refusal).replacing("\"", with: "'")).\"\"\"")
             }
             if message.isQuery {
-                lines.append("        reply: \(reply) = self._ask(\(arguments(of: message)), is_local)")
+                lines.append("        reply: \(reply) = self._ask(\(arguments(of: message, to: kind)), is_local)")
                 lines.append("        return reply")
             } else {
-                lines.append("        return self._send(\(arguments(of: message)), key, if_revision, wait)")
+                lines.append("        return self._send(\(arguments(of: message, to: kind)), key, if_revision, wait)")
             }
         }
-        if kind.isCounter {
+        if let builtIn = kind.builtIn {
             lines.append(
                 """
 
                     def get(self, *, is_local: bool = False) -> int:
                         \"""The balance.\"""
-                        return self.balance(is_local=is_local)
+                        return self.balance(is_local=is_local)\(builtIn == .ledger ? #"["balance"]"# : "")
 
                     def ttl(self) -> int | None:
-                        \"""The seconds until the balance returns to 0, rounded up. None if no expiry is pending.\"""
-                        return self._ttl()
+                        \"""The seconds until the balance returns to 0, rounded up. None if no window is running.\"""
+                        return self._ttl("\(builtIn.timer)")
                 """)
         }
         return lines

@@ -40,10 +40,13 @@ struct TypeScriptSource {
     private func clientMethods(_ names: inout UniqueNames) -> String {
         """
 
-          /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
+          /**
+           * Sends any number of requests in parts, not atomically. Returns each one's result or refusal, in order. After
+           * any other error, it throws an `IncompleteBatch`, which has all results.
+           */
           \(names.claim("batch"))<Result>(
             requests: Iterable<Prepared<Result>>, options: _BatchOptions = {}, ...surplus: []
-          ): Promise<Array<Result | HoldfastError>> {
+          ): Promise<Array<Result | Refused>> {
             return this._batch(requests, options, surplus);
           }
 
@@ -54,7 +57,7 @@ struct TypeScriptSource {
             return this._atomic(requests, options, surplus);
           }
 
-          /** Waits for the settlements and releases that have begun, and logs the reservations that are still open. */
+          /** Waits up to one timeout for settlements, and then throws an `OutcomeUnknown` that names the rest. */
           \(names.claim("close"))(): Promise<void> {
             return this._close();
           }
@@ -65,8 +68,8 @@ struct TypeScriptSource {
         """
 
           /**
-           * Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds
-           * are released; if the process dies, they run out.
+           * Reserves on all these ledgers or on none, runs `work`, and settles the cost that it sets. If `work` throws,
+           * or sets no cost, the holds are released. If the process dies, they run out.
            */
           \(names.claim("reserve"))<Result>(
             estimates: _Estimates,
@@ -74,14 +77,14 @@ struct TypeScriptSource {
             options: LedgerReservationOptions = {},
             ...surplus: []
           ): Promise<Result> {
-            return runWithHolds(this, estimates, work, options, surplus);
+            return LedgerReservation._run(this, estimates, work, options, surplus);
           }
 
           /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
           \(names.claim("openReservation"))(
             estimates: _Estimates, options: LedgerReservationOptions = {}, ...surplus: []
           ): Promise<LedgerReservation> {
-            return openHolds(this, estimates, options, surplus);
+            return LedgerReservation._open(this, estimates, options, surplus);
           }
         """
     }
@@ -131,19 +134,19 @@ struct TypeScriptSource {
                     : "      \(method): (body: \(body), options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<\(reply)>(\(arguments), options, surplus),"
             )
         }
-        if kind.isCounter {
+        if let builtIn = kind.builtIn {
             lines.append(
                 """
                   /** The balance. */
-                  get(options: AskOptions = {}, ...surplus: []): Promise<number> {
-                    return this.balance({}, options, ...surplus);
+                  async get(options: AskOptions = {}, ...surplus: []): Promise<number> {
+                    return \(builtIn == .ledger ? "(await this.balance({}, options, ...surplus)).balance" : "this.balance({}, options, ...surplus)");
                   }
-                  /** The seconds until the balance returns to 0, rounded up. Null if no expiry is pending. */
+                  /** The seconds until the balance returns to 0, rounded up. Null if no window is running. */
                   ttl(options: _CallOptions = {}, ...surplus: []): Promise<number | null> {
-                    return this._ttl(options, surplus);
+                    return this._ttl("\(builtIn.timer)", options, surplus);
                   }
                 """)
-            prepared.append(#"      get: (...surplus: []) => this._prepareQuery<number>("balance", {}, surplus),"#)
+            prepared.append(#"      get: (...surplus: []) => this._prepareGet(surplus),"#)
         }
         // These get their names last, so that they give way to those of messages.
         lines += ["  /** Its commands and queries, for a batch. */", "  get \(names.claim("prepare"))() {"]
@@ -168,8 +171,10 @@ struct TypeScriptSource {
     {
         let (name, body, reply) = (Words.quoted(message.name), type(message.body), type(message.reply))
         let tuple = form.hasDefault ? "_IncrementArguments" : form.hasLimits ? "_AddArguments" : "_SetArguments"
-        func parameters(_ options: String) -> String { "...given: \(tuple)<\(body), \(options)>" }
-        let arguments = "...counterArguments(\(name), given)"
+        func parameters(_ options: String) -> String {
+            "...given: \(tuple)<\(body), \(options)\(form.hasNote ? " & { note?: string }" : "")>"
+        }
+        let arguments = "...amountArguments(\"\(form.hasNote ? "ledger" : "counter")\", \(name), given)"
         let sent = """
               /** \(form.summary) The refusal is \(type(message.refusal ?? .any)). */
               async \(method)(\(parameters("SendOptions"))): Promise<Receipt<\(reply)>> {

@@ -17,8 +17,15 @@ package struct TypedClient {
         var state: ValueType
         var event: ValueType
         var messages: [Message]
-        /// Whether it is the built-in counter, which also gets the method `get`.
-        var isCounter: Bool
+        /// Set for a built-in kind, which also gets the methods `get` and `ttl`.
+        var builtIn: BuiltIn?
+    }
+
+    enum BuiltIn {
+        case counter, ledger
+
+        /// The timer that ends a window.
+        var timer: String { self == .counter ? Counter.expiryTimer : Ledger.windowTimer }
     }
 
     /// A command or a query.
@@ -31,7 +38,7 @@ package struct TypedClient {
         var isBodyObject: Bool
         var reply: ValueType
         var refusal: ValueType?
-        /// Only for the commands of the built-in counter.
+        /// Only for some commands of the built-in kinds.
         var shortForm: ShortForm?
     }
 
@@ -43,13 +50,12 @@ package struct TypedClient {
         var hasDefault = false
         var hasLimits = false
         var summary: String
+        var hasNote = false
 
-        static let ofCounter = [
+        static let all = [
             "increment": Self(
                 field: "by", hasDefault: true, hasLimits: true, summary: "As `add`, but adds 1 without an amount."),
-            "add": Self(
-                field: "by", hasLimits: true,
-                summary: "Adds `by` within the limits, and replies with the new balance."),
+            "add": Self(field: "by", hasLimits: true, summary: "Adds `by` within the limits."),
             "set": Self(field: "to", summary: "Sets the balance, and replies with the previous one."),
         ]
     }
@@ -77,7 +83,7 @@ package struct TypedClient {
 
     private static func kind<E: Entity>(_: E.Type, _ types: inout TypeCatalog) -> Kind {
         let schema = EntitySchema(E.self)
-        let isCounter = E.self == Counter.self
+        let builtIn: BuiltIn? = E.self == Counter.self ? .counter : E.self == Ledger.self ? .ledger : nil
         let messages = schema.commands.map { ($0, false) } + schema.queries.map { ($0, true) }
         let type = types.begin(
             E.kind, keeping: ["state", "event", "refusal"] + messages.flatMap { [$0.0.name, $0.0.name + "-reply"] })
@@ -96,11 +102,13 @@ package struct TypedClient {
                     isBodyObject: message.body["type"] == "object",
                     reply: types.type(of: message.reply, named: message.name + "-reply"),
                     refusal: refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") },
-                    shortForm: isCounter ? ShortForm.ofCounter[message.name] : nil)
-            }, isCounter: isCounter)
-        if isCounter, let increment = kind.messages.firstIndex(where: { $0.name == "increment" }) {
-            // With a limit it is sent as `add`, whose refusal has the fields of its own, and more.
-            kind.messages[increment].refusal = kind.messages.first { $0.name == "add" }?.refusal
+                    shortForm: builtIn == nil ? nil : ShortForm.all[message.name])
+            }, builtIn: builtIn)
+        // The clients send a ledger's `increment` as `add`.
+        if builtIn == .ledger, var increment = kind.messages.first(where: { $0.name == "add" }) {
+            (increment.name, increment.shortForm) = ("increment", ShortForm.all["increment"])
+            kind.messages.insert(increment, at: 1)
+            for position in 0...1 { kind.messages[position].shortForm?.hasNote = true }
         }
         return kind
     }
@@ -108,17 +116,19 @@ package struct TypedClient {
     /// Further names that `Runtime/*Reservations.swift` declare or use.
     static let reservationTypes: Set<String> = [
         "BlockingLedgerReservation", "LedgerEstimate", "LedgerReservation", "LedgerReservationOptions",
+        "LedgerStanding",
     ]
 
     /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it
-    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. Add none, as a renamed
-    /// type breaks the programs that import it: write `builtins.Name` or `globalThis.Name` in the clients instead.
+    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. Add only the clients' own public
+    /// types, as a renamed type breaks the programs that import it. For others, write `builtins.Name` or `globalThis.Name` in the clients instead.
     static let reservedTypes: Set<String> = [
         // In both languages.
         "Aggregated", "AggregatedGroup", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity",
         "Erased", "ErrorDetails",
-        "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NO_KEY", "NotCommitted", "OutcomeUnknown",
-        "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot", "TypeError",
+        "FeedOptions", "HoldfastError", "IncompleteBatch", "Iterable", "Kind", "Listed", "NO_KEY", "NotCommitted",
+        "OutcomeUnknown",
+        "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot", "TypeError", "Undelivered",
         // In TypeScript.
         "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN",
         "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder",

@@ -9,7 +9,7 @@ const client = new Client(process.env.HOLDFAST_URLS);
 async function chat(request, response) {
   const { pathname, searchParams } = new URL(request.url, "http://127.0.0.1");
   const estimates = { [`credit:@${pathname.split("/").at(-1)}`]: { by: -100, min: 0 } };
-  const hold = await client.openReservation(estimates, { note: searchParams.get("call"), releaseIn: 10, atomic: true });
+  const hold = await client.openReservation(estimates, { note: searchParams.get("call"), releaseIn: 10 });
   hold.cost = 0;
   try {
     for (const word of searchParams.get("prompt").split(" ")) {

@@ -69,7 +69,7 @@ def check() -> None:
         sums = {client.counter(shop).balance()}
         if shop == "WithLedgers":
             sums |= {client.counter(name).balance() for name in ("day", "month")}
-            sums |= {abs(client.ledger(name).balance()["balance"]) for name in ("credit", "quota")}
+            sums |= {abs(client.ledger(name).balance()["balance"]) for name in ("credit:@shop", "quota:@shop")}
         # A like that was given up may have counted.
         if sums != {likes} and "wait" not in complaints:
             complaints.append("count")

@@ -160,17 +160,15 @@ class WithLedgers(WithClient):
     """Correct. A like is paid with holds on two ledgers, reaches its counter by `also`, and two more in a batch."""
 
     def like(self, call: str) -> bool:
-        with self.client.reserve({"credit": {"by": -5}, "quota": {"by": 5}}, key=call) as hold:
+        with self.client.reserve({"credit:@shop": {"by": -5}, "quota:@shop": {"by": 5}}, key=call) as hold:
             hold.cost = 1
             hold.also.append({"kind": "counter", "id": self.name, "by": 1})
         totals = [self.client.counter(name).prepare.add({"by": 1}, key=call) for name in ("day", "month")]
-        for result in self.client.batch(totals):
-            if isinstance(result, HoldfastError):
-                raise result
+        self.client.batch(totals)
         return True
 
     def view(self) -> int:
-        return -self.client.ledger("credit").balance()["balance"]
+        return -self.client.ledger("credit:@shop").balance()["balance"]
 
 
 TYPES: list[type[Plain | WithClient]] = [Plain, *Plain.__subclasses__(), WithClient, *WithClient.__subclasses__()]

@@ -20,23 +20,10 @@ export function required<_Value>(name: string, value: _Value): _Value {
   throw new HoldfastError(400, { code: "malformed", message: `${name} is ${value}; nothing was sent` });
 }
 
-/** The body of a message without required fields. A node would ignore any other value, such as a time or a key. */
+/** The body of a message without required fields. Any other value is a misplaced option. */
 export function optionalBody(body: unknown): unknown {
   if (body === null || isRecord(body)) return body ?? {};
   throw new HoldfastError(400, { code: "malformed", message: `the body is an object, not ${body}; nothing was sent` });
-}
-
-const warnedSubjects = new globalThis.Set<string>();
-
-export function warnOnce(subject: string, rest: string): void {
-  if (!warnedSubjects.has(subject)) console.warn(`holdfast: ${subject} ${rest}`);
-  warnedSubjects.add(subject);
-}
-
-/** Without such an option, a call would count beyond a limit, or read the state of another time. */
-export function isLimitOrTime(name: string): boolean {
-  const names = /^(min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|revision|ifrevision)$/;
-  return names.test(name.replace(/[-_]/g, "").toLowerCase());
 }
 
 /** Whether it has only fields, unlike a Date, a Map or a promise. */
@@ -44,49 +31,25 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
   return /^\[object (Object|Module)\]$/.test(Object.prototype.toString.call(value));
 }
 
-/**
- * Throws if the call would drop a limit or a time, because it neither knows that field nor sends it in one of `bodies`.
- */
-export function checkNothingIsDropped(fields: object, known: readonly string[], bodies: unknown[] = []): void {
-  for (const [name, value] of Object.entries(fields)) {
-    if (value === undefined || value === null || known.includes(name) || !isLimitOrTime(name)) continue;
-    if (bodies.some((body) => isRecord(body) && body[name] === value)) continue;
-    const advice = name === "at" ? ". To read an earlier state, use state({ at })" : "";
-    throw new TypeError(`“${name}” would have no effect ${whatIsTaken(known)}; nothing was sent${advice}`);
-  }
-}
-
-function whatIsTaken(known: readonly string[]): string {
-  return known.length > 0 ? `here, where the call takes ${known.join(", ")}` : "in an argument too many";
-}
-
-/** Other unknown options only cause a warning, as callers may pass objects with fields of their own. */
-export function warnOfUnknownOptions(options: unknown, known: readonly string[]): void {
+/** Throws for an option that the call would drop. */
+export function checkOptions(options: unknown, known: readonly string[]): void {
   // False comes from `isWanted && { … }`.
   if (options === false) return;
+  const place = () => (known.length > 0 ? `here, where the call takes ${known.join(", ")}` : "in an argument too many");
   if (!isRecord(options)) {
     const type = Object.prototype.toString.call(options).slice(8, -1);
-    throw new TypeError(`a ${type} would have no effect ${whatIsTaken(known)}; nothing was sent. Pass one object`);
+    throw new TypeError(`a ${type} would have no effect ${place()}; nothing was sent. Pass one object`);
   }
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || known.includes(name)) continue;
-    warnOnce(`the option “${name}”`, `has no effect ${whatIsTaken(known)}`);
+  for (const name in options) {
+    if (options[name] === undefined || known.includes(name)) continue;
+    const advice = name === "at" ? ". To read an earlier state, use state({ at })" : "";
+    throw new TypeError(`“${name}” would have no effect ${place()}; nothing was sent${advice}`);
   }
-}
-
-export function checkOptions(options: object, known: readonly string[], bodies: unknown[] = []): void {
-  if (isRecord(options)) checkNothingIsDropped(options, known, bodies);
-  warnOfUnknownOptions(options, known);
 }
 
 /** JavaScript ignores the arguments after a function's last parameter. */
 export function checkSurplus(surplus: unknown[]): void {
-  for (const each of surplus) {
-    if (isRecord(each) && each.key !== undefined) {
-      throw new TypeError("the key is in an argument too many; nothing was sent. Pass all options in one object");
-    }
-    if (each !== undefined) checkOptions(each as object, []);
-  }
+  for (const each of surplus) if (each !== undefined) checkOptions(each, []);
 }
 
 /** A function with one parameter can be the callback of `map`, which also passes an index and the collection. */

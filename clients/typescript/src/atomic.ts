@@ -3,14 +3,15 @@
 import { checkOptions, keyField, search, within } from "./arguments.js";
 import { requireRemembered } from "./batches.js";
 import { newCommand } from "./commands.js";
-import { type _PaymentOutcome, Refused } from "./errors.js";
+import { Refused, Undelivered } from "./errors.js";
 import { decoded, encoded } from "./json.js";
 import { combinedKey, mayBeForgotten } from "./keys.js";
 import type { SendOptions } from "./options.js";
+import { unfinishedOf, waitOf } from "./receipts.js";
 import type { _Replied, Prepared } from "./results.js";
 import type { _Caller } from "./retries.js";
 
-const atomicCountMax = 100;
+export const atomicCountMax = 100;
 
 export type _AtomicOptions = Omit<SendOptions, "ifRevision">;
 /** The empty tuple makes the compiler keep the type of each element. */
@@ -19,18 +20,10 @@ export type _AtomicResults<_Requests> = {
   -readonly [_Index in keyof _Requests]: _Requests[_Index] extends Prepared<infer Result> ? Result : never;
 };
 
-/** Asks the node whether a call is paid. `performAtomic` stores the node's decision in `payment`. */
-export interface _PaymentCheck {
-  readonly settlementKey: string;
-  payment?: _PaymentOutcome | undefined;
-}
-
 export async function performAtomic<Result>(
   caller: _Caller,
   prepared: Iterable<Prepared<Result>>,
   options: SendOptions,
-  isUrgent = false,
-  check?: _PaymentCheck,
 ): Promise<Result[]> {
   const requests = [...prepared];
   within("the number of atomic requests", requests.length, 1, atomicCountMax);
@@ -42,7 +35,7 @@ export async function performAtomic<Result>(
   }
   if (options.ifRevision !== undefined) throw new TypeError("pass ifRevision to a command, and not to atomic()");
   checkOptions(options, ["key", "waitSeconds", "signal"]);
-  const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text, true));
+  const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text));
   // The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
   const other = parts.find((part) => part.kind !== kind);
@@ -56,24 +49,31 @@ export async function performAtomic<Result>(
     command = { ...command, key: combinedKey(requests.flatMap((each) => each.key ?? [])), isHandedOver };
     for (const each of commands) each.isHandedOver = true;
   }
-  const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
+  const wait = waitOf(
+    options.waitSeconds,
+    requests.some((each) => each._hasTransfers),
+  );
   const request = {
     method: "POST",
-    path: `/v1/atomic${search({ wait: options.waitSeconds })}`,
+    path: `/v1/atomic${search({ wait })}`,
     member: "results",
     body: encoded({ kind, commands: parts.map((part) => ({ ...part, kind: undefined, key: undefined })) }),
-    fields: command && { ...keyField(command), ...(check && { "Settlement-Key": check.settlementKey }) },
-    waitMilliseconds,
-    isQuick: waitMilliseconds === 0,
-    isUrgent,
+    fields: command && keyField(command),
+    waitMilliseconds: 1_000 * (wait ?? 0),
+    isQuick: !wait,
     signal: options.signal,
   };
   if (command && mayBeForgotten(command)) await requireRemembered(caller, command, changed, options.signal);
   try {
-    type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
-    const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);
-    if (check) check.payment = payment;
-    return requests.map((each, place) => each._result(results[place] as _Replied, replayed));
+    const document = await caller.perform<{ results: _Replied[]; replayed?: boolean }>(request, command);
+    const { results: answers, replayed = false } = document;
+    const results = requests.map((each, place) => each._result(answers[place] as _Replied, replayed));
+    const errors = answers.flatMap(
+      (each, place) => (wait && command && unfinishedOf(caller, command, each, results[place])) || [],
+    );
+    // An error is final only if nothing is pending.
+    if (errors.length > 0) throw errors.find((each) => !(each instanceof Undelivered)) ?? errors[0];
+    return results;
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
     // `isRefused` needs the name of the command that was refused.

@@ -1,16 +1,21 @@
 // Sends a batch in parts, and repeats the requests that have no final answer.
+//
+// An entity's requests take effect in their order. The node keeps that order within a part. The client sends no request
+// while an earlier one for that entity is left without a final result.
 
-import { search, within } from "./arguments.js";
-import { type ErrorDetails, HoldfastError, OutcomeUnknown } from "./errors.js";
-import { encoded, textOf } from "./json.js";
+import { search } from "./arguments.js";
+import { type ErrorDetails, HoldfastError, IncompleteBatch, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import { encoded, inexactError, textOf } from "./json.js";
 import { keyExpired, mayBeForgotten } from "./keys.js";
-import type { _CallOptions } from "./options.js";
+import type { _BatchOptions, _CallOptions } from "./options.js";
+import { unfinishedOf, waitOf } from "./receipts.js";
 import type { _Command, _Replied, Prepared } from "./results.js";
 import { _Attempts, type _Caller } from "./retries.js";
 import { now } from "./timing.js";
 import { _Failure } from "./transport.js";
 
 const keyIsKnown = ["accepted", "refused", "request-id-conflict", "erased"];
+const notItsTurn = "not sent, because an earlier request of the batch for this entity has no final result";
 
 /** A request of a batch, and its latest result. */
 interface _Item {
@@ -27,7 +32,23 @@ interface _Head {
 }
 
 interface _Results {
-  results: Array<{ status: number; body: _Replied & { error: ErrorDetails }; replayed?: boolean }>;
+  results: Array<{ status: number; body: _Replied & { error: ErrorDetails }; replayed?: boolean; retryAfter?: number }>;
+}
+
+/** Throws unless each result is a receipt, a reply or a refusal. */
+export async function completeBatch<Result>(
+  caller: _Caller,
+  requests: Iterable<Prepared<Result>>,
+  { signal, waitSeconds }: _BatchOptions,
+): Promise<Array<Result | Refused>> {
+  const results = await performBatch(caller, requests, signal, false, waitSeconds);
+  const errors = results.filter(
+    (each): each is HoldfastError => each instanceof HoldfastError && !(each instanceof Refused),
+  );
+  const [first] = errors;
+  if (!first) return results as Array<Result | Refused>;
+  const message = `${errors.length} of the batch's ${results.length} requests have failed, the first with: ${first.message}`;
+  throw new IncompleteBatch(first.status, { code: first.code, message }, results);
 }
 
 export async function performBatch<Result>(
@@ -35,10 +56,8 @@ export async function performBatch<Result>(
   requests: Iterable<Prepared<Result>>,
   signal?: _CallOptions["signal"],
   isUrgent = false,
-  wait?: number,
+  waitSeconds?: number,
 ): Promise<Array<Result | HoldfastError>> {
-  const waitMilliseconds = within("waitSeconds", wait ?? 0, 0, Infinity) * 1_000;
-  const head = { path: `/v1/batch${search({ wait })}`, waitMilliseconds, isUrgent };
   const items = [...requests].map((prepared): _Item => {
     if (typeof prepared?._text !== "string") {
       throw new TypeError("a batch takes the results of `prepare`; a command without it has been sent by itself");
@@ -50,17 +69,22 @@ export async function performBatch<Result>(
       command: command && command.key === undefined ? { ...command, mayHaveHappened: false } : command,
     };
   });
+  const wait = waitOf(
+    waitSeconds,
+    items.some(({ prepared }) => prepared._hasTransfers),
+  );
+  const head = { path: `/v1/batch${search({ wait })}`, waitMilliseconds: 1_000 * (wait ?? 0), isUrgent };
+  const blocked = new globalThis.Set<string>();
   // The next request is the last.
   const waiting = [...items].reverse();
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
-    let part = takePart(waiting, caller.countMax, bytesMax);
-    if (part.some(({ command }) => command && mayBeForgotten(command))) {
-      part = await withoutForgotten(caller, part, signal);
-    }
+    const taken = takePart(waiting, caller.countMax, bytesMax);
+    const hasOldKeys = taken.some(({ command }) => command && mayBeForgotten(command));
+    const part = inTurn(caller, taken, hasOldKeys ? await withoutForgotten(caller, taken, signal) : taken, blocked);
     if (part.length === 0) continue;
-    const attempts = new _Attempts(caller, signal, waitMilliseconds);
-    const tooLarge = await performPart(caller, attempts, part, head);
+    const attempts = new _Attempts(caller, signal, head.waitMilliseconds);
+    const tooLarge = await performPart(caller, attempts, part, head, blocked);
     if (signal?.aborted) throw signal.reason;
     if (tooLarge.length > 0) {
       bytesMax = byteCount(batchBody(tooLarge)) / 2;
@@ -122,8 +146,37 @@ async function withoutForgotten(caller: _Caller, items: _Item[], signal?: _CallO
   return items.filter((item) => !failed.has(item));
 }
 
+function entityOf({ prepared }: _Item): string {
+  const { kind, id } = JSON.parse(prepared._text);
+  return JSON.stringify([kind, id]);
+}
+
+/** Those of the wanted items that overtake no other. An item that is not wanted may block its entity. */
+function inTurn(caller: _Caller, items: _Item[], wanted: _Item[], blocked: globalThis.Set<string>): _Item[] {
+  if (blocked.size === 0 && wanted.length === items.length) return wanted;
+  const isWanted = new globalThis.Set(wanted);
+  return items.filter((item) => {
+    const { result } = item;
+    if (!isWanted.has(item)) {
+      // It may still take effect, or is to be sent again. With status 202, it has taken effect.
+      const isOpen = (result instanceof NotCommitted || result instanceof OutcomeUnknown) && result.status !== 202;
+      if (isOpen) blocked.add(entityOf(item));
+      return false;
+    }
+    if (blocked.size === 0 || !blocked.has(entityOf(item))) return true;
+    item.result ??= caller.noteFailure(item.command, new _Failure(0, { message: notItsTurn }, false)).error;
+    return false;
+  });
+}
+
 /** Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts. */
-async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[], head: _Head): Promise<_Item[]> {
+async function performPart(
+  caller: _Caller,
+  attempts: _Attempts,
+  items: _Item[],
+  head: _Head,
+  blocked: globalThis.Set<string>,
+): Promise<_Item[]> {
   const mismatch = new _Failure(0, { message: "HTTP status 200, not from a node: the results do not match the batch" });
   for (;;) {
     const request = { ...head, method: "POST", member: "results", body: batchBody(items) };
@@ -135,14 +188,19 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
     const failureOfAll = hasFailed ? answer : mismatch;
     let temporary: _Failure | undefined;
     let isFinal = true;
-    items = items.filter((item, place) => {
+    const unsettled = items.filter((item, place) => {
       const own = results[place];
       if (own && (own.status === 200 || own.status === 202)) {
         caller.noteReceipt(item.command);
-        item.result = item.prepared._result(own.body, own.replayed === true);
+        const result = item.prepared._result(own.body, own.replayed === true);
+        item.result =
+          (head.waitMilliseconds > 0 && item.command && unfinishedOf(caller, item.command, own.body, result)) ||
+          (!caller.isExact && inexactError(answer, own.body, item.command !== undefined)) ||
+          result;
         return false;
       }
-      const failure = own ? new _Failure(own.status, own.body.error) : failureOfAll;
+      const retryAfter = own?.retryAfter && 1_000 * own.retryAfter;
+      const failure = own ? new _Failure(own.status, own.body.error, true, retryAfter) : failureOfAll;
       const { error, mayRepeat } = caller.noteFailure(item.command, failure);
       item.result = error;
       isFinal &&= !failure.isTemporary;
@@ -150,7 +208,12 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
       return mayRepeat;
     });
     if (isFinal) attempts.noteFinalAnswer();
-    if (!temporary || !(await attempts.goOn(temporary))) return [];
+    // Only what precedes an item in this part can block it now.
+    const inPart = new globalThis.Set<string>();
+    items = inTurn(caller, items, unsettled, inPart);
+    const goesOn = temporary && items.length > 0 && (await attempts.goOn(temporary));
+    for (const entity of [...inPart, ...(goesOn ? [] : items.map(entityOf))]) blocked.add(entity);
+    if (!goesOn) return [];
   }
 }
 

@@ -1,20 +1,10 @@
 // A cluster, and the calls that every entity has.
 
-import {
-  checkOptions,
-  checkSurplus,
-  keyField,
-  requireText,
-  search,
-  warnOfUnknownOptions,
-  warnOnce,
-  within,
-  withoutIndex,
-} from "./arguments.js";
+import { checkOptions, checkSurplus, keyField, requireText, search, withoutIndex } from "./arguments.js";
 import { type _AtomicOptions, type _AtomicRequests, type _AtomicResults, performAtomic } from "./atomic.js";
-import { performBatch, requireRemembered } from "./batches.js";
+import { completeBatch, requireRemembered } from "./batches.js";
 import { newCommand } from "./commands.js";
-import type { HoldfastError } from "./errors.js";
+import type { Refused } from "./errors.js";
 import { encoded, textOf } from "./json.js";
 import { mayBeForgotten } from "./keys.js";
 import type {
@@ -25,6 +15,7 @@ import type {
   ClusterOptions,
   SendOptions,
 } from "./options.js";
+import { hasTransfers, limitsOf, receiptOf, unfinishedOf, waitOf } from "./receipts.js";
 import type { _Command, _CommandName, _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
 import { _Caller } from "./retries.js";
 
@@ -35,8 +26,7 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
-    // They may be an application's whole configuration, with limits of its own.
-    warnOfUnknownOptions(options, [
+    checkOptions(options, [
       "token",
       "timeoutMilliseconds",
       "batchCountMax",
@@ -52,10 +42,10 @@ export class Cluster {
     requests: Iterable<Prepared<Result>>,
     options: _BatchOptions,
     surplus: unknown[],
-  ): Promise<Array<Result | HoldfastError>> {
+  ): Promise<Array<Result | Refused>> {
     checkSurplus(surplus);
     checkOptions(options, ["waitSeconds", "signal"]);
-    return performBatch(this._caller, requests, options.signal, false, options.waitSeconds);
+    return completeBatch(this._caller, requests, options);
   }
 
   protected _atomic<_Requests extends _AtomicRequests>(
@@ -68,29 +58,14 @@ export class Cluster {
   }
 
   protected async _close(): Promise<void> {
-    const { endings, openReservations, nodes } = this._caller;
+    const { endings, openReservations, nodes, resender, timeout } = this._caller;
     while (endings.size > 0) await Promise.allSettled(endings);
     for (const subject of openReservations.values()) console.warn(`${subject}its client is being closed`);
     openReservations.clear();
-    for (const node of nodes) node.connections?.closeIdle();
+    await resender.finish(timeout).finally(() => {
+      for (const node of nodes) node.connections?.closeIdle();
+    });
   }
-}
-
-function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false): Receipt<Reply> {
-  const fields = { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) };
-  // It is not enumerable, so a receipt still equals a plain object with the same fields.
-  return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
-}
-
-/** Without it, `await counter.increment() > 3` would always be false. */
-function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
-  const advice = "cannot be compared: use the fields of its `reply`";
-  if (hint === "string") return "[object Object]";
-  if (typeof this.reply !== "object") return this.reply;
-  if (hint === "number") throw new TypeError(`this receipt ${advice}`);
-  // `==` gives the same hint as `+`, which callers use for log lines.
-  warnOnce("a receipt whose reply is an object", advice);
-  return "[object Object]";
 }
 
 function sentName(name: _CommandName): string {
@@ -147,34 +122,37 @@ export class Entity<State> {
     body: unknown,
     options: SendOptions,
     surplus: unknown[],
-    isUrgent = false,
   ): Promise<Receipt<Reply>> {
     checkSurplus(surplus);
-    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"], [body]);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
     const command = this._command(name, options);
     if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
-    const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
-    const path = `${this._path}/${sentName(name)}${search({ wait: options.waitSeconds })}`;
+    const wait = waitOf(options.waitSeconds, hasTransfers(this._kind, body));
+    const limits = limitsOf(this._kind, body);
+    const path = `${this._path}/${sentName(name)}${search({ wait })}`;
     const request = {
       method: "POST",
       path,
       member: "receipt",
       body: encoded(body),
       fields,
-      waitMilliseconds,
-      isQuick: waitMilliseconds === 0,
-      isUrgent,
+      waitMilliseconds: 1_000 * (wait ?? 0),
+      isQuick: !wait,
       signal: options.signal,
     };
     if (mayBeForgotten(command)) await requireRemembered(this._caller, command, [this._id], options.signal);
-    return receiptOf(await this._caller.perform<_Replied>(request, command));
+    const answer = await this._caller.perform<_Replied>(request, command);
+    const receipt = receiptOf<Reply>(answer, false, limits);
+    const error = wait && unfinishedOf(this._caller, command, answer, receipt);
+    if (error) throw error;
+    return receipt;
   }
 
   protected async _ask<Reply>(name: string, body: unknown, options: AskOptions, surplus: unknown[]): Promise<Reply> {
     checkSurplus(surplus);
-    checkOptions(options, ["isLocal", "signal"], [body]);
+    checkOptions(options, ["isLocal", "signal"]);
     const { isLocal, signal } = options;
     const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
     const request = { method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal, signal };
@@ -189,7 +167,7 @@ export class Entity<State> {
   ): Prepared<Receipt<Reply>> {
     checkSurplus(surplus);
     if (options.waitSeconds) throw new TypeError("a batch waits as a whole: pass waitSeconds to `batch`");
-    checkOptions(options, ["key", "ifRevision"], [payload]);
+    checkOptions(options, ["key", "ifRevision"]);
     const command = this._command(name, options);
     const _text = encoded({
       kind: this._kind,
@@ -199,7 +177,14 @@ export class Entity<State> {
       key: textOf(command.key),
       ifRevision: options.ifRevision,
     });
-    return { key: command.key, _text, _result: receiptOf, _command: command };
+    const limits = limitsOf(this._kind, payload);
+    return {
+      key: command.key,
+      _text,
+      _result: limits ? (answer, isReplayed) => receiptOf(answer, isReplayed, limits) : receiptOf,
+      _command: command,
+      _hasTransfers: hasTransfers(this._kind, payload),
+    };
   }
 
   protected _prepareQuery<Reply>(query: string, payload: unknown, surplus: unknown[]): Prepared<Reply> {
@@ -208,6 +193,11 @@ export class Entity<State> {
       _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }),
       _result: (answer) => answer.reply as Reply,
     };
+  }
+
+  /** The balance of a counter or a ledger. */
+  protected _prepareGet(surplus: unknown[]): Prepared<number> {
+    return { ...this._prepareQuery("balance", {}, surplus), _result: ({ reply }) => Object(reply).balance ?? reply };
   }
 
   protected async *_events<Event extends { revision: number }>(
@@ -231,13 +221,13 @@ export class Entity<State> {
   }
 
   /** A node measures the time, because the caller's clock may differ from the shard's. */
-  protected async _ttl(options: _CallOptions, surplus: unknown[]): Promise<number | null> {
+  protected async _ttl(name: string, options: _CallOptions, surplus: unknown[]): Promise<number | null> {
     checkSurplus(surplus);
     checkOptions(options, ["signal"]);
     const path = `/v1/timers/${this._kind}/${encodeURIComponent(this._id)}`;
     const request = { method: "GET", path, member: "timers", isQuick: true, signal: options.signal };
     const { timers } = await this._caller.perform<{ timers: { name?: string; dueInMilliseconds: number }[] }>(request);
-    const expiry = timers.find((timer) => timer.name === "expiry");
+    const expiry = timers.find((timer) => timer.name === name);
     return expiry ? Math.ceil(Number(expiry.dueInMilliseconds) / 1_000) : null;
   }
 

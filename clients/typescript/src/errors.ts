@@ -4,6 +4,8 @@
 // It ends in one of four ways: with a receipt, or with Refused (the entity refused), NotCommitted (nothing happened),
 // or OutcomeUnknown (it may have happened: send it again under the error's key).
 
+import { remainingOf } from "./remaining.js";
+import type { Receipt } from "./results.js";
 import type { _Refusals } from "./schemas.js";
 
 /** What a node has found under the key of a reservation's settlement. */
@@ -49,7 +51,11 @@ export class HoldfastError extends Error {
     kind?: string;
     command?: string;
     retryAfterSeconds?: number;
+    receipt?: Receipt<unknown>;
+    results?: unknown[];
   }): HoldfastError {
+    if (sent.receipt) return new Undelivered(sent.status, sent.details, sent.receipt);
+    if (sent.results) return new IncompleteBatch(sent.status, sent.details, sent.results);
     if (sent.name === Refused.name) {
       return new Refused(sent.status, sent.details, sent.kind, sent.command, sent.retryAfterSeconds);
     }
@@ -73,6 +79,11 @@ export class Refused extends HoldfastError {
 
   get refusal(): unknown {
     return this.details.refusal;
+  }
+
+  /** What the limit of a counter or ledger still allows; undefined for any other refusal. */
+  get remaining(): number | undefined {
+    return remainingOf(this.refusal, this.refusal);
   }
 }
 
@@ -102,6 +113,34 @@ export class OutcomeUnknown extends HoldfastError {
     status: number,
     details: ErrorDetails,
     readonly key: string,
+  ) {
+    super(status, details);
+  }
+}
+
+/**
+ * The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages. This is
+ * final: nothing is refunded, and a retry under the same key throws it again.
+ */
+export class Undelivered extends HoldfastError {
+  constructor(
+    status: number,
+    details: ErrorDetails,
+    readonly receipt: Receipt<unknown>,
+  ) {
+    super(status, details);
+  }
+}
+
+/**
+ * Some requests of a batch have neither a result nor a refusal. `status` and `code` are those of the first. `results`
+ * has each request's result or error. To retry, pass the same prepared requests again.
+ */
+export class IncompleteBatch extends HoldfastError {
+  constructor(
+    status: number,
+    details: ErrorDetails,
+    readonly results: unknown[],
   ) {
     super(status, details);
   }

@@ -2,7 +2,7 @@
 
 import { checkOptions, checkSurplus } from "./arguments.js";
 import { NotCommitted } from "./errors.js";
-import { decoded, encoded } from "./json.js";
+import { decoded, encoded, inexactError } from "./json.js";
 import type { FeedOptions } from "./options.js";
 import type { _Caller } from "./retries.js";
 import { pause } from "./timing.js";
@@ -61,8 +61,12 @@ export async function* followFeed<Event>(
     let arrived: Event[] = [];
     let position = "";
     for await (const line of lines) {
-      if (line.startsWith("data: ")) arrived.push(decoded(line.slice(6), caller.isExact));
-      else if (line.startsWith("id: ")) position = line.slice(4);
+      if (line.startsWith("data: ")) {
+        const event = decoded<Event & object>(line.slice(6));
+        const error = !caller.isExact && inexactError(event, event, false);
+        if (error) throw error;
+        arrived.push(event);
+      } else if (line.startsWith("id: ")) position = line.slice(4);
       else if (line === "" && position) {
         // A batch is complete when its position has arrived. An incomplete one is sent again.
         after = position;

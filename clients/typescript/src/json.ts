@@ -1,6 +1,7 @@
 // Writes and reads JSON, which lacks some values of JavaScript and has larger integers.
 
-import { isLimitOrTime, randomHex, warnOnce } from "./arguments.js";
+import { randomHex } from "./arguments.js";
+import { HoldfastError } from "./errors.js";
 
 /** For JSON, in which an object has the form that its `toJSON` gives it. */
 export const textOf = (value: unknown) => (value === undefined || typeof value === "object" ? value : `${value}`);
@@ -20,11 +21,13 @@ export function encoded(document: unknown): string {
       mark ||= randomHex();
       return `${mark}${value}`;
     }
-    if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
+    // Beyond 2^63, a node has a floating-point number too.
+    if (Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63) {
+      throw new RangeError(`“${name}” is beyond 2^53, and so may be rounded: pass a bigint; nothing was sent`);
+    }
     const type = Object.prototype.toString.call(value).slice(8, -1);
-    const isLeftOut = ["function", "symbol"].includes(typeof value);
     const isLost =
-      (isLeftOut && isLimitOrTime(name)) ||
+      ["function", "symbol"].includes(typeof value) ||
       (type === "Number" && !Number.isFinite(Number(value)) && (Array.isArray(this) || !isNoLimit(name, value))) ||
       (value === null && this[name] instanceof Date) ||
       (type === "Map" && (value as { size: number }).size > 0) ||
@@ -33,7 +36,6 @@ export function encoded(document: unknown): string {
       throw new RangeError(
         `JSON has no form for the value of “${name}”, ${globalThis.String(this[name])}; nothing was sent`,
       );
-    if (isLeftOut) warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
     return value;
   });
   return mark ? text.replace(new globalThis.RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;
@@ -50,21 +52,31 @@ export function encodedParams(params: Record<string, unknown> | undefined): stri
   return values.length > 0 ? encoded(Object.fromEntries(values)) : undefined;
 }
 
-/** Beyond 2^63, a node has a floating-point number too. */
-export function mayBeRounded(value: unknown): boolean {
-  return Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63;
-}
+/** The documents that may have a bigint. */
+const largeDocuments = new globalThis.WeakSet<object>();
 
-/** Warns of integers that JavaScript cannot tell from their neighbours. */
-export function decoded<Result>(text: string, isExact: boolean): Result {
+/** An integer that JavaScript cannot tell from its neighbours becomes a bigint. */
+export function decoded<Result>(text: string): Result {
   // Looking at each value is slow, and 2^53 has 16 digits.
   if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
-  if (isExact) return decodedExactly(text);
-  return JSON.parse(text, (name, value) => {
-    if (mayBeRounded(value))
-      warnOnce("JavaScript rounds integers beyond 2^53,", `and “${name}” is about ${value}: set exactIntegers`);
-    return value;
-  });
+  const document = decodedExactly<Result>(text);
+  largeDocuments.add(document as object);
+  return document;
+}
+
+/** The error for a part of a decoded document that has a bigint, which only a client with `exactIntegers` expects. */
+export function inexactError(document: object, part: unknown, isCommand: boolean): HoldfastError | undefined {
+  const find = (value: unknown): unknown =>
+    typeof value === "bigint"
+      ? value
+      : Object.values(typeof value === "object" ? (value ?? {}) : {})
+          .map(find)
+          .find(Boolean);
+  const large = largeDocuments.has(document) && find(part);
+  if (!large) return undefined;
+  const subject = isCommand ? "the command took effect, but its reply" : "the response";
+  const message = `${subject} has the integer ${large}, which JavaScript would round: set exactIntegers`;
+  return new HoldfastError(200, { code: "inexact-integer", message });
 }
 
 /** In Node.js 20, `JSON.parse` does not show a number's digits. So they pass through it as in `encoded`. */

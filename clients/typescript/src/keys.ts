@@ -5,7 +5,7 @@ import type { _Command } from "./results.js";
 
 /** A shard remembers a key that begins with this mark for only ten minutes. */
 export const keyMark = "auto~";
-const keySeconds = 600;
+export const keySeconds = 600;
 const generatedKey = /^\s*auto~(\d+)/;
 export const keyExpired =
   "this generated key is more than ten minutes old, and the shard does not know it. The command was not sent again, " +

@@ -1,10 +1,10 @@
 // The calls for all entities of a kind.
 
-import { checkOptions, checkSurplus, isRecord, requireText, search, within, withoutIndex } from "./arguments.js";
+import { checkOptions, checkSurplus, requireText, search, within, withoutIndex } from "./arguments.js";
 import type { Cluster } from "./entities.js";
 import { feedEvents, followFeed } from "./feeds.js";
 import { type _Filters, _filters } from "./filters.js";
-import { encodedParams, mayBeRounded } from "./json.js";
+import { encodedParams } from "./json.js";
 import type { _AggregateOptions, _CallOptions, _ListOptions, FeedOptions } from "./options.js";
 import type { Aggregated, Listed } from "./results.js";
 
@@ -20,7 +20,7 @@ export interface Kind<Item, State, Event> {
   select<Result = unknown>(value: string, options?: _ListOptions): AsyncIterableIterator<Listed<Result>>;
   /**
    * Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an
-   * SQLite expression. A sum beyond 2^53 is an error, unless the client has `exactIntegers`.
+   * SQLite expression.
    */
   aggregate(options?: _AggregateOptions): Promise<Aggregated>;
   /** The stored events up to now, after a position or from the oldest one on. */
@@ -85,9 +85,7 @@ export function kindOf<Item, State, Event>(
 
   async function aggregate(options: _AggregateOptions = {}, ...surplus: []): Promise<Aggregated> {
     checkSurplus(surplus);
-    // A list and its total often share their options. A single result is within any limit.
-    const harmless = isRecord(options) && !options.groupBy ? ["limit"] : [];
-    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal", ...harmless]);
+    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal"]);
     const choices = {
       ...filters(options),
       params: encodedParams(options.params),
@@ -96,18 +94,7 @@ export function kindOf<Item, State, Event>(
       max: options.max,
       "group-by": options.groupBy ?? undefined,
     };
-    const aggregated = await scan<Aggregated>(`/v1/aggregates/${name}${search(choices)}`, "count", options);
-    if (caller.isExact) return aggregated;
-    for (const { sum, key, min, max } of [{ key: null, ...aggregated }, ...(aggregated.groups ?? [])]) {
-      if (!Number.isSafeInteger(sum ?? 0)) {
-        throw new RangeError(`the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: set exactIntegers`);
-      }
-      const rounded = [key, min, max].find(mayBeRounded);
-      if (rounded !== undefined) {
-        throw new RangeError(`a value is about ${rounded}, and JavaScript rounds integers beyond 2^53`);
-      }
-    }
-    return aggregated;
+    return scan<Aggregated>(`/v1/aggregates/${name}${search(choices)}`, "count", options);
   }
 
   function item(id: string, ...surplus: []): Item {

@@ -12,7 +12,7 @@ export interface ClusterOptions {
   batchBytesMax?: number;
   /** For each node; by default 128, and 512 for all. Further calls wait for their turn. */
   connectionsMax?: number;
-  /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they are rounded. */
+  /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they throw. */
   exactIntegers?: boolean;
   /**
    * "node:http" takes much less CPU time than the default, "fetch", but ignores whatever configures or observes
@@ -36,7 +36,7 @@ export interface SendOptions extends _CallOptions {
   key?: string;
   /** Only execute the command if the entity has this revision. */
   ifRevision?: number;
-  /** Wait up to so many seconds, at most 60, for the end of the command's messages and effects. */
+  /** Wait up to so many seconds, at most 60, for the command's messages and effects; 10 for a ledger's `also`. */
   waitSeconds?: number;
 }
 

@@ -1,14 +1,13 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
 
+import { type _AddArguments, type _IncrementArguments, type _SetArguments, amountArguments } from "./amounts.js";
 import { optionalBody } from "./arguments.js";
 import type { _AtomicOptions, _AtomicRequests, _AtomicResults } from "./atomic.js";
-import { type _AddArguments, type _IncrementArguments, type _SetArguments, counterArguments } from "./counters.js";
 import { Cluster, Entity } from "./entities.js";
-import type { HoldfastError } from "./errors.js";
+import type { Refused } from "./errors.js";
 import { kindOf } from "./kinds.js";
-import { openHolds, runWithHolds } from "./opening.js";
 import type { _BatchOptions, _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
-import type { _Estimates, LedgerReservation, LedgerReservationOptions } from "./reservations.js";
+import { type _Estimates, LedgerReservation, type LedgerReservationOptions } from "./reservations.js";
 import type { Erased, Prepared, Receipt, Recorded } from "./results.js";
 import type {
   CounterAdd,
@@ -36,37 +35,37 @@ import type {
 } from "./schemas.js";
 
 export class Counter extends Entity<CounterState> {
-  /** As `add`, but adds 1 without an amount. The refusal is CounterAddRefusal. */
-  async increment(...given: _IncrementArguments<CounterIncrement, SendOptions>): Promise<Receipt<number>> {
-    return this._send(...counterArguments("increment", given));
-  }
-  /** Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal. */
+  /** Adds `by` within the limits. The refusal is CounterRefusal. */
   async add(...given: _AddArguments<CounterAdd, SendOptions>): Promise<Receipt<number>> {
-    return this._send(...counterArguments("add", given));
+    return this._send(...amountArguments("counter", "add", given));
+  }
+  /** As `add`, but adds 1 without an amount. The refusal is CounterRefusal. */
+  async increment(...given: _IncrementArguments<CounterIncrement, SendOptions>): Promise<Receipt<number>> {
+    return this._send(...amountArguments("counter", "increment", given));
   }
   /** Sets the balance, and replies with the previous one. The refusal is any. */
   async set(...given: _SetArguments<CounterSet, SendOptions>): Promise<Receipt<number>> {
-    return this._send(...counterArguments("set", given));
+    return this._send(...amountArguments("counter", "set", given));
   }
   async balance(body: Record<string, never> = {}, options: AskOptions = {}, ...surplus: []): Promise<number> {
     return this._ask("balance", optionalBody(body), options, surplus);
   }
   /** The balance. */
-  get(options: AskOptions = {}, ...surplus: []): Promise<number> {
+  async get(options: AskOptions = {}, ...surplus: []): Promise<number> {
     return this.balance({}, options, ...surplus);
   }
-  /** The seconds until the balance returns to 0, rounded up. Null if no expiry is pending. */
+  /** The seconds until the balance returns to 0, rounded up. Null if no window is running. */
   ttl(options: _CallOptions = {}, ...surplus: []): Promise<number | null> {
-    return this._ttl(options, surplus);
+    return this._ttl("expiry", options, surplus);
   }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      increment: (...given: _IncrementArguments<CounterIncrement, _PrepareOptions>) => this._prepareCommand<number>(...counterArguments("increment", given)),
-      add: (...given: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>(...counterArguments("add", given)),
-      set: (...given: _SetArguments<CounterSet, _PrepareOptions>) => this._prepareCommand<number>(...counterArguments("set", given)),
+      add: (...given: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>(...amountArguments("counter", "add", given)),
+      increment: (...given: _IncrementArguments<CounterIncrement, _PrepareOptions>) => this._prepareCommand<number>(...amountArguments("counter", "increment", given)),
+      set: (...given: _SetArguments<CounterSet, _PrepareOptions>) => this._prepareCommand<number>(...amountArguments("counter", "set", given)),
       balance: (body: Record<string, never> = {}, ...surplus: []) => this._prepareQuery<number>("balance", optionalBody(body), surplus),
-      get: (...surplus: []) => this._prepareQuery<number>("balance", {}, surplus),
+      get: (...surplus: []) => this._prepareGet(surplus),
     };
   }
   /** Its events up to now, after a revision or from the first one on. */
@@ -80,9 +79,13 @@ export class Counter extends Entity<CounterState> {
 }
 
 export class Ledger extends Entity<LedgerState> {
-  /** The refusal is LedgerRefusal. */
-  async add(body: LedgerAdd, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerAddReply>> {
-    return this._send("add", body, options, surplus);
+  /** Adds `by` within the limits. The refusal is LedgerRefusal. */
+  async add(...given: _AddArguments<LedgerAdd, SendOptions & { note?: string }>): Promise<Receipt<LedgerAddReply>> {
+    return this._send(...amountArguments("ledger", "add", given));
+  }
+  /** As `add`, but adds 1 without an amount. The refusal is LedgerRefusal. */
+  async increment(...given: _IncrementArguments<LedgerAdd, SendOptions & { note?: string }>): Promise<Receipt<LedgerAddReply>> {
+    return this._send(...amountArguments("ledger", "increment", given));
   }
   /** The refusal is LedgerRefusal. */
   async reserve(body: LedgerReserve, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerReserveReply>> {
@@ -108,10 +111,19 @@ export class Ledger extends Entity<LedgerState> {
   async attempts(body: LedgerAttempts = {}, options: AskOptions = {}, ...surplus: []): Promise<LedgerAttemptsReply> {
     return this._ask("attempts", optionalBody(body), options, surplus);
   }
+  /** The balance. */
+  async get(options: AskOptions = {}, ...surplus: []): Promise<number> {
+    return (await this.balance({}, options, ...surplus)).balance;
+  }
+  /** The seconds until the balance returns to 0, rounded up. Null if no window is running. */
+  ttl(options: _CallOptions = {}, ...surplus: []): Promise<number | null> {
+    return this._ttl("window", options, surplus);
+  }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      add: (body: LedgerAdd, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerAddReply>("add", body, options, surplus),
+      add: (...given: _AddArguments<LedgerAdd, _PrepareOptions & { note?: string }>) => this._prepareCommand<LedgerAddReply>(...amountArguments("ledger", "add", given)),
+      increment: (...given: _IncrementArguments<LedgerAdd, _PrepareOptions & { note?: string }>) => this._prepareCommand<LedgerAddReply>(...amountArguments("ledger", "increment", given)),
       reserve: (body: LedgerReserve, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReserveReply>("reserve", body, options, surplus),
       settle: (body: LedgerSettle, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerSettleReply>("settle", body, options, surplus),
       release: (body: LedgerRelease, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReleaseReply>("release", body, options, surplus),
@@ -119,6 +131,7 @@ export class Ledger extends Entity<LedgerState> {
       holds: (body: LedgerHolds = {}, ...surplus: []) => this._prepareQuery<LedgerHoldsReply>("holds", optionalBody(body), surplus),
       undelivered: (body: LedgerUndelivered = {}, ...surplus: []) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", optionalBody(body), surplus),
       attempts: (body: LedgerAttempts = {}, ...surplus: []) => this._prepareQuery<LedgerAttemptsReply>("attempts", optionalBody(body), surplus),
+      get: (...surplus: []) => this._prepareGet(surplus),
     };
   }
   /** Its events up to now, after a revision or from the first one on. */
@@ -136,10 +149,13 @@ export class Client extends Cluster {
   readonly counter = kindOf<Counter, CounterState, CounterEvent>(this, "counter", Counter);
   readonly ledger = kindOf<Ledger, LedgerState, LedgerEvent>(this, "ledger", Ledger);
 
-  /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
+  /**
+   * Sends any number of requests in parts, not atomically. Returns each one's result or refusal, in order. After
+   * any other error, it throws an `IncompleteBatch`, which has all results.
+   */
   batch<Result>(
     requests: Iterable<Prepared<Result>>, options: _BatchOptions = {}, ...surplus: []
-  ): Promise<Array<Result | HoldfastError>> {
+  ): Promise<Array<Result | Refused>> {
     return this._batch(requests, options, surplus);
   }
 
@@ -150,14 +166,14 @@ export class Client extends Cluster {
     return this._atomic(requests, options, surplus);
   }
 
-  /** Waits for the settlements and releases that have begun, and logs the reservations that are still open. */
+  /** Waits up to one timeout for settlements, and then throws an `OutcomeUnknown` that names the rest. */
   close(): Promise<void> {
     return this._close();
   }
 
   /**
-   * Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds
-   * are released; if the process dies, they run out.
+   * Reserves on all these ledgers or on none, runs `work`, and settles the cost that it sets. If `work` throws,
+   * or sets no cost, the holds are released. If the process dies, they run out.
    */
   reserve<Result>(
     estimates: _Estimates,
@@ -165,13 +181,13 @@ export class Client extends Cluster {
     options: LedgerReservationOptions = {},
     ...surplus: []
   ): Promise<Result> {
-    return runWithHolds(this, estimates, work, options, surplus);
+    return LedgerReservation._run(this, estimates, work, options, surplus);
   }
 
   /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
   openReservation(
     estimates: _Estimates, options: LedgerReservationOptions = {}, ...surplus: []
   ): Promise<LedgerReservation> {
-    return openHolds(this, estimates, options, surplus);
+    return LedgerReservation._open(this, estimates, options, surplus);
   }
 }

@@ -1,26 +1,37 @@
-// Reserves on several ledgers, and settles or releases.
+// Reserves on ledgers, and settles or releases. Several ledgers change together, in one atomic request.
 
-import { checkOptions, randomHex, required, requireText, warnOnce, within } from "./arguments.js";
+import { checkOptions, checkSurplus, randomHex, required, requireText, search, within } from "./arguments.js";
+import { atomicCountMax } from "./atomic.js";
 import { performBatch } from "./batches.js";
-import { type Cluster, Entity } from "./entities.js";
-import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
-import { fence, ledgersToFence } from "./fences.js";
-import { keyMark } from "./keys.js";
+import type { Cluster } from "./entities.js";
+import { type _PaymentOutcome, HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import { encoded } from "./json.js";
+import { keyMark, keySeconds } from "./keys.js";
 import { storableNote } from "./notes.js";
-import type { _CallOptions, SendOptions } from "./options.js";
-import { _Payment, type _ReserveReplies, hasTag } from "./payments.js";
-import type { Prepared, Receipt } from "./results.js";
-import { forgetOldest } from "./retries.js";
-import type { LedgerAlso, LedgerReserveReply, LedgerSettleReply } from "./schemas.js";
-import { isGenerator, isStream, isUnstartedGenerator, observeWork } from "./streams.js";
+import type { _CallOptions } from "./options.js";
+import { holdName, isPaid } from "./payments.js";
+import { receiptOf, unfinishedOf } from "./receipts.js";
+import { remainingOf } from "./remaining.js";
+import type { _Command, _Replied, Receipt } from "./results.js";
+import type { _Caller } from "./retries.js";
+import type { LedgerAlso, LedgerSettleReply } from "./schemas.js";
 import { now, onAbort } from "./timing.js";
+import type { _Request } from "./transport.js";
 
-/** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
+/**
+ * What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. A quota renews
+ * with `per` or `expiresIn`.
+ */
 export interface LedgerEstimate {
   by: number;
   min?: number | null;
   max?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
+  expiresIn?: number | null;
 }
+
+/** A ledger's limit after the reservation, or after its settlement. */
+export type LedgerStanding = Pick<Receipt<unknown>, "remaining" | "expiresIn">;
 
 export interface LedgerReservationOptions {
   /** The call's id. It is charged once: if it is paid already, the work begins in the state `duplicate`. */
@@ -28,52 +39,35 @@ export interface LedgerReservationOptions {
   /** Seconds after which the holds run out; 300 by default. */
   releaseIn?: number;
   note?: string;
-  /**
-   * The longest wait for the other ledgers: 10 by default, at most 60. `receipt.unfinished` says if one is not charged.
-   * Waiting keeps them from falling behind until their holds run out.
-   */
+  /** The longest wait for the transfers in `also`: 10 by default, at most 60. */
   waitSeconds?: number;
   /** Refuse to settle once the holds have run out, or above an estimate. */
   strict?: boolean;
-  /** Reserve in one atomic request, and settle in another. The ids must share a tag. */
-  atomic?: boolean;
+  /** States what every reservation is. */
+  atomic?: true;
   /** Ends the wait for the reservation, and releases it. It stops neither the work nor a settlement. */
   signal?: _CallOptions["signal"];
 }
 
-/** By id. The first ledger gives the receipt. An object moves ids such as "42" to the front, so those need a Map. */
+/** By id. Several ledgers must share a tag, and the first gives the receipt. */
 export type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string, LedgerEstimate>;
 
 type _Cost = number | Record<string, number>;
 type _ReservationState = "open" | "settling" | "settled" | "duplicate" | "failed" | "releasing" | "released";
+type _Step = { answers: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
 
-/** Sends the settlement, with the same bytes each time. */
-export type _Settlement = () => Promise<Receipt<LedgerSettleReply>>;
-export type _Amounts = Array<{ id: string; by: number | bigint }>;
-
-// As many as one batch and one `also` take.
-const ledgersMax = 1_000;
-export const releaseInDefault = 300;
-const releaseInMax = 366 * 86_400;
-// The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
-const deliverySeconds = 60;
-const tooLate =
-  "the reservation has ended, so this change would not be charged. For work that outlives a function, as a stream " +
-  "does, use openReservation() and settle()";
-// How many refusing ledgers a client remembers.
-const refusingMax = 10_000;
-// How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
-export const renewalsMax = 3;
-const reorderingsMax = 8;
-export const ranOut =
+const releaseInDefault = 300;
+// How long after a hold has run out a ledger still accepts its settlement.
+const lateSeconds = 86_400;
+// How often holds are renewed before the client gives that up.
+const renewalsMax = 3;
+const forStreams = "For work that outlives a function, as a stream does, use openReservation() and settle()";
+const tooLate = `the reservation has ended, so this change would not be charged. ${forStreams}`;
+const noCost = `no cost was set, so nothing was charged: set hold.cost. ${forStreams}`;
+const ranOut =
   "reserving repeatedly took longer than releaseIn, so the work was not started: retry, or raise releaseIn";
-const differentOrders = "concurrent attempts have not agreed on the first ledger, so the work was not started: retry";
-const unreadStream =
-  "the work returned a generator, which is an unread stream, without setting a cost, so nothing was charged. To " +
-  "charge as it is read, use openReservation() and settle(). To charge in advance, set hold.cost";
-const chargedInAdvance =
-  "without setting a cost, so its estimate is charged now. To charge as it is read, use openReservation() and settle()";
-const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
+const resent = "the settlement has no response yet. The client keeps sending it, and settle() waits for it again";
+const mayBeCharged = "an earlier attempt to settle may have been charged: see the ledger's statement";
 // Reports the reservations that are collected while they are open. Some runtimes lack it.
 const droppedReservations =
   globalThis.FinalizationRegistry &&
@@ -87,12 +81,10 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
   const isMap = estimates instanceof globalThis.Map;
   const entries: Array<[string, LedgerEstimate]> = isMap ? [...estimates] : Object.entries(estimates);
   const names = entries.flatMap(([, estimate]) => Object.keys(estimate));
-  const unknown = names.find((name) => !["by", "min", "max"].includes(name));
-  if (unknown !== undefined) throw new RangeError(`an estimate has only by, min and max, not ${unknown}`);
-  within("the number of ledgers", entries.length, 1, ledgersMax);
-  if (!isMap && entries.length > 1 && entries.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
-    throw new RangeError("an object does not keep the order of ids that are whole numbers: pass a Map of estimates");
-  }
+  const unknown = names.find((name) => !["by", "min", "max", "per", "expiresIn"].includes(name));
+  if (unknown !== undefined)
+    throw new RangeError(`an estimate has only by, min, max, per and expiresIn, not ${unknown}`);
+  within("the number of ledgers", entries.length, 1, atomicCountMax);
   for (const [id, estimate] of entries) {
     // An object converts a missing ID, as in `{ [customer.id]: … }`, to this name.
     requireText("an id", !isMap && id === "undefined" ? undefined : id);
@@ -102,14 +94,11 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
 }
 
 /** The node would refuse these only after the work is done. */
-function checkedReservationOptions(
-  options: LedgerReservationOptions,
-  estimates: LedgerEstimate[],
-): LedgerReservationOptions {
-  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"], estimates);
-  const { key, waitSeconds } = options;
-  // False comes from `isWanted && 5`, and means no wait.
-  if ((waitSeconds as unknown) !== false && !Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
+function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
+  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"]);
+  const { key, waitSeconds, atomic = true } = options;
+  if (!atomic) throw new RangeError("every reservation is atomic: give the ledgers one tag, or nest one call for each");
+  if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
     throw new RangeError("waitSeconds is a whole number");
   }
   if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
@@ -117,13 +106,7 @@ function checkedReservationOptions(
       `the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`,
     );
   }
-  // No copy: a caller may learn the key during the work.
-  return options;
-}
-
-/** A copy of another class's object would lack its methods. */
-function plainCopy(change: object): object {
-  return change?.constructor === Object ? { ...change } : change;
+  return { ...options };
 }
 
 /** A view, as the caller may use its own object again. It may also empty a list for that. */
@@ -143,59 +126,46 @@ function unchangeable(value: unknown): unknown {
   });
 }
 
-/** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
-class _HeldLedger extends Entity<unknown> {
-  prepare(command: "reserve" | "settle" | "release", body: object, key?: string): Prepared<Receipt<unknown>> {
-    return this._prepareCommand(command, body, { key }, []);
-  }
-
-  settle(body: unknown, options: SendOptions): Promise<Receipt<LedgerSettleReply>> {
-    return this._send("settle", body, options, [], true);
-  }
-}
-
 /** The holds of one paid call. */
 export class LedgerReservation {
   /** New for each reservation, so that an attempt that fails does not end the holds of another. */
-  readonly name: string = "";
+  readonly name: string;
   /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
   also: LedgerAlso[] = [];
   note?: string;
   /** Once it is settled: the first ledger's receipt. */
   receipt?: Receipt<LedgerSettleReply> = undefined;
-  protected _id = "";
+  private readonly _id = randomHex().slice(0, 20);
   private readonly _firstAlso = this.also;
-  private readonly _firstKey: string | undefined;
   /** Whether changes are refused. */
   private _hasEnded = false;
-  private _isInBlock = false;
   private _state: _ReservationState = "open";
   private _cost: _Cost | undefined = undefined;
   private _failure: unknown = undefined;
-  private _settlement: _Settlement | undefined = undefined;
-  private _toFence: string[] = [];
-  protected readonly _mayBeHeld = new globalThis.Set<string>();
+  private _settlement: _Request | undefined = undefined;
+  private _settlingSince = Infinity;
+  private _lateAt = Infinity;
+  private readonly _standings = new globalThis.Map<string, LedgerStanding>();
+  private readonly _mayBeHeld = new globalThis.Set<string>();
 
-  /** @internal */
-  constructor(
-    protected readonly _cluster: Cluster,
-    protected _estimates: globalThis.Map<string, LedgerEstimate>,
-    protected readonly _options: LedgerReservationOptions,
+  private constructor(
+    private readonly _caller: _Caller,
+    private readonly _estimates: globalThis.Map<string, LedgerEstimate>,
+    private readonly _options: LedgerReservationOptions,
   ) {
     this.note = _options.note;
-    this._firstKey = _options.key;
-    this._beginAttempt(this._firstLedger(), this._payment());
+    this.name = holdName(_options.key, this._id, _estimates);
   }
 
   /** @internal */
   static _open(
-    cluster: Cluster,
+    { _caller }: Cluster,
     estimates: _Estimates,
     options: LedgerReservationOptions,
-    type: typeof LedgerReservation,
+    surplus: unknown[],
   ): Promise<LedgerReservation> {
-    const checked = checkedEstimates(estimates);
-    const hold = new type(cluster, checked, checkedReservationOptions(options, [...checked.values()]));
+    checkSurplus(surplus);
+    const hold = new LedgerReservation(_caller, checkedEstimates(estimates), checkedReservationOptions(options));
     const guarded = new globalThis.Proxy(hold, {
       get: (_, name) => hold._read(name),
       set: (_, name, value) => hold._assign(name, value),
@@ -209,9 +179,8 @@ export class LedgerReservation {
         await hold._reserve().finally(stopListening);
         if (signal?.aborted) throw signal.reason;
         if (hold._state === "open") {
-          const { openReservations } = cluster._caller;
-          openReservations.set(hold._id, hold._warning(""));
-          droppedReservations?.register(hold, [openReservations, hold._id], hold._mayBeHeld);
+          _caller.openReservations.set(hold._id, hold._warning(""));
+          droppedReservations?.register(hold, [_caller.openReservations, hold._id], hold._mayBeHeld);
         }
         resolve(guarded);
       });
@@ -219,9 +188,21 @@ export class LedgerReservation {
     });
   }
 
-  /** A caller may use its options again for another call, or set the key only during the work. */
-  protected _key(): string | undefined {
-    return this._firstKey ?? this._options.key;
+  /** @internal */
+  static async _run<Result>(
+    cluster: Cluster,
+    estimates: _Estimates,
+    work: (hold: LedgerReservation) => Result | Promise<Result>,
+    options: LedgerReservationOptions,
+    surplus: unknown[],
+  ): Promise<Result> {
+    if (typeof work !== "function") {
+      throw new TypeError("the second argument of reserve() is the work, a function; nothing was sent");
+    }
+    const hold = await LedgerReservation._open(cluster, estimates, options, surplus);
+    const result = await hold._releaseIfFails(() => work(hold));
+    if (hold._state === "open" || hold._state === "settling") await hold.settle();
+    return result;
   }
 
   private _read(name: string | symbol): unknown {
@@ -229,7 +210,6 @@ export class LedgerReservation {
     return this._hasEnded && (name === "cost" || name === "also") ? unchangeable(value) : value;
   }
 
-  /** In `reserve`, callers may add members of their own, even ones that hide `state`, `settle` or `release`. */
   private _assign(name: string | symbol, value: unknown): boolean {
     const isEmpty = Array.isArray(value) && value.length === 0;
     const isChange = name === "cost" || name === "note" || (name === "also" && !isEmpty);
@@ -240,12 +220,9 @@ export class LedgerReservation {
     }
     // An exception has ended the work. Another one, from the caller's `finally`, would hide it.
     if (isChange && (this._state === "releasing" || this._state === "released")) this._warn(tooLate);
-    if (typeof name === "string" && !(name in this)) {
-      const [subject, rest] = [`the reservation's member “${name}”`, "has no effect; set cost, note or also"];
-      if (!this._isInBlock) throw new TypeError(`${subject} ${rest}`);
-      warnOnce(subject, rest);
+    if (typeof name === "string" && !(name in this && name !== "state")) {
+      throw new TypeError(`the reservation's member “${name}” would have no effect; set cost, note or also`);
     }
-    if (name === "state") Object.defineProperty(this, name, { writable: true, enumerable: true, configurable: true });
     return globalThis.Reflect.set(this, name, value);
   }
 
@@ -260,7 +237,13 @@ export class LedgerReservation {
     return this._state;
   }
 
-  /** The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate. */
+  /** What remains of this ledger's limit, and when its window ends. */
+  get(id: string): LedgerStanding {
+    if (!this._estimates.has(`${id}`)) throw new RangeError(`nothing is reserved on “${id}”`);
+    return this._standings.get(`${id}`) ?? {};
+  }
+
+  /** The real amount, without a sign: one for all ledgers, or one for each by its id. */
   get cost(): number | Record<string, number> | undefined {
     return this._cost;
   }
@@ -272,15 +255,12 @@ export class LedgerReservation {
     this._cost = plain;
   }
 
-  /** Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again. */
+  /** Charges `cost`, once. After OutcomeUnknown, the client keeps sending it, and a further call waits for it. */
   settle(): Promise<void> {
     if (this._state === "releasing" || this._state === "released") {
       return Promise.reject(new TypeError(`the reservation is ${this._state}, so nothing is charged: reserve again`));
     }
-    if (this._state === "open") {
-      this._state = "settling";
-      this._end();
-    }
+    if (this._state === "open") this._beginSettling();
     return this._complete(this._settle());
   }
 
@@ -294,25 +274,33 @@ export class LedgerReservation {
     return this._beginReleasing();
   }
 
+  private _beginSettling(): void {
+    try {
+      if (this._cost === undefined) throw new TypeError(noCost);
+      const shared = {
+        hold: this.name,
+        note: storableNote(this.note),
+        strict: this._options.strict ? true : undefined,
+      };
+      const also = [...this.also];
+      const bodies = this._amounts(this._cost).map((by, place) => ({
+        ...shared,
+        by,
+        also: place === 0 && also.length > 0 ? also : undefined,
+      }));
+      const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : undefined;
+      this._settlement = { ...this._request("settle", bodies, this._settlementKey(), wait), isUrgent: true };
+      this._state = "settling";
+      this._settlingSince = now();
+    } catch (error) {
+      this._fail(error);
+    }
+    this._end();
+  }
+
   private _beginReleasing(): Promise<void> {
     if (this._state === "open") this._state = "releasing";
     return this._complete(this._release());
-  }
-
-  /** @internal */
-  async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
-    this._isInBlock = true;
-    const { result, hasWaited } = await this._releaseIfFails(() => observeWork(() => work(this)));
-    const paysEstimate = this._state === "open" && this._cost === undefined;
-    if (paysEstimate && isUnstartedGenerator(work, result, hasWaited)) {
-      await Promise.allSettled([this._beginReleasing()]);
-      this._warn(unreadStream);
-      throw new TypeError(unreadStream);
-    }
-    if (paysEstimate && isGenerator(result)) warnOnce("the work returned a generator", chargedInAdvance);
-    if (paysEstimate && isStream(result)) warnOnce("the work returned a stream", chargedInAdvance);
-    if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
-    return result;
   }
 
   private async _releaseIfFails<Result>(step: () => Result | Promise<Result>): Promise<Result> {
@@ -326,7 +314,7 @@ export class LedgerReservation {
 
   /** Lets `close` wait for the step. Its failure is logged, so it need not end the process if nobody awaits it. */
   private _complete(step: Promise<void>): Promise<void> {
-    const { endings, openReservations } = this._cluster._caller;
+    const { endings, openReservations } = this._caller;
     openReservations.delete(this._id);
     droppedReservations?.unregister(this._mayBeHeld);
     const forget = () => endings.delete(step);
@@ -335,298 +323,234 @@ export class LedgerReservation {
     return step;
   }
 
-  protected _warn(error: unknown): void {
+  private _fail(error: unknown): void {
+    this._state = "failed";
+    this._failure = error;
+    this._warn(error);
+  }
+
+  private _warn(error: unknown): void {
     console.warn(this._warning(error));
   }
 
   private _warning(error: unknown): string {
-    const ledgers = [...this._estimates.keys()].join(", ");
-    return `holdfast: the reservation ${this.name} on ${ledgers} is left in the state ${this._state}: ${error}`;
+    return `holdfast: the reservation ${this.name} on ${this._ids.join(", ")} is left in the state ${this._state}: ${error}`;
+  }
+
+  private get _ids(): [string, ...string[]] {
+    return [...this._estimates.keys()] as [string, ...string[]];
   }
 
   /** What each ledger is charged, with the sign of its estimate. */
-  private _amounts(cost: _Cost | undefined): _Amounts {
+  private _amounts(cost: _Cost | undefined): Array<number | bigint> {
     const isById = Object.prototype.toString.call(cost) === "[object Object]";
-    const ids = [...this._estimates.keys()];
     const costs = new globalThis.Map<string, unknown>(
-      isById ? Object.entries(cost ?? {}) : ids.map((id) => [id, cost]),
+      isById ? Object.entries(cost ?? {}) : this._ids.map((id) => [id, cost]),
     );
-    for (const [id, amount] of costs) {
-      const estimate = this._estimates.get(id);
-      if (!estimate) throw new RangeError(`nothing is reserved on “${id}”`);
-      if (!(typeof amount === "bigint" || Number.isSafeInteger(amount)) || Number(amount) < 0) {
-        throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
-      }
-      if (this._options.strict && (amount as number) > (estimate.by < 0 ? -estimate.by : estimate.by)) {
-        throw new RangeError(`the cost ${amount} is above the estimate for “${id}”, and the reservation is strict`);
-      }
+    for (const id of costs.keys()) this.get(id);
+    const missing = this._ids.filter((id) => !costs.has(id));
+    if (missing.length > 0)
+      throw new RangeError(`the costs must name every ledger, and lack “${missing.join("”, “")}”`);
+    const estimates = [...this._estimates.values()];
+    const sizes = new globalThis.Set(estimates.map(({ by }) => Math.abs(Number(by))));
+    // A number of tokens must not be charged as a number of calls.
+    if (cost && !isById && sizes.size > 1 && estimates.some(({ per, expiresIn }) => per || expiresIn)) {
+      throw new RangeError("the estimates of these limits differ, so give each ledger its own cost, in an object");
     }
     return [...this._estimates].map(([id, { by }]) => {
-      const amount = costs.get(id) as number | bigint | undefined;
-      if (amount === undefined) return { id, by };
-      return { id, by: by < 0 ? -amount : amount };
+      const amount = costs.get(id) as number;
+      if (!(typeof amount === "bigint" || Number.isSafeInteger(amount)) || amount < 0) {
+        throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
+      }
+      if (this._options.strict && amount > (by < 0 ? -by : by)) {
+        throw new RangeError(`the cost ${amount} is above the estimate for “${id}”, and the reservation is strict`);
+      }
+      return by < 0 ? -amount : amount;
     });
   }
 
-  protected _ledger(id: string): _HeldLedger {
-    return new _HeldLedger(this._cluster, "ledger", id);
-  }
+  // Requests
 
   /** It has no time, so it is sent at any age. That is safe, because a hold ends only once. */
-  protected _stepKey(step: string): string {
+  private _stepKey(step: string): string {
     return `${keyMark}${step}:${this._id}`;
   }
 
-  protected _settlementKey(): string {
-    const key = this._key();
-    return key === undefined ? this._stepKey("settle") : `settle:${key}`;
+  private _settlementKey(): string {
+    return this._options.key === undefined ? this._stepKey("settle") : `settle:${this._options.key}`;
   }
 
-  private _payment(): _Payment | undefined {
-    const key = this._key();
-    return key === undefined ? undefined : new _Payment(this._cluster._caller, key, this._estimates);
+  private _command(name: string, key: string | undefined, id = this._ids[0]): _Command {
+    return { kind: "ledger", id, name, key, mayHaveHappened: false };
   }
 
-  private _firstLedger(): string {
-    return this._estimates.keys().next().value as string;
-  }
-
-  protected _beginAttempt(first: string, payment: _Payment | undefined): void {
-    const entries = [...this._estimates];
-    this._estimates = new globalThis.Map([...entries.filter(([id]) => id === first), ...entries]);
-    this._id = randomHex().slice(0, 20);
-    // The name is read-only for callers, who see only that of the last attempt.
-    Object.assign(this, { name: payment?.holdName(this._id, first) ?? this._id });
-  }
-
-  private async _reserve(): Promise<void> {
-    if (await this._holdUnlessPaid()) return;
-    this._state = "duplicate";
-    await Promise.allSettled([this._release()]);
-  }
-
-  /** Returns true once all holds are known to be live, and false if the call is paid already. */
-  protected async _holdUnlessPaid(): Promise<boolean> {
-    const payment = this._payment();
-    // Even without a key, because the caller may set one during the work.
-    this._toFence = await ledgersToFence(this._cluster._caller, [...this._estimates.keys()]);
-    let renewals = 0;
-    let reorderings = 0;
-    for (;;) {
-      const first = this._firstLedger();
-      // A hold starts after its request is sent, so this needs no comparison with a node's clock.
-      const liveUntil = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
-      let replies: _ReserveReplies;
-      try {
-        replies = await this._reserveOnAll(this._stepKey(`reserve-${renewals}`));
-      } catch (error) {
-        if (!(mayBePaid(error) && payment)) throw error;
-        if (await payment.isMade(first)) return false;
-        if (await this._changeGroup(payment)) continue;
-        throw error;
-      }
-      if (payment) {
-        const ordersDiffer = (await payment.firstLedgersInUse(replies)).some((id) => id !== first);
-        // The key is looked up last: a settlement that comes after that finds these holds, and ends them.
-        if (await payment.isMade(first)) return false;
-        if (ordersDiffer && reorderings < reorderingsMax) {
-          reorderings += 1;
-          await this._followOtherAttempts(payment, replies);
-          continue;
-        }
-        if (await this._changeGroup(payment)) continue;
-        // Two attempts that settle on different ledgers would both apply the changes in `also`.
-        if (ordersDiffer && reorderings > reorderingsMax) {
-          throw new NotCommitted(0, { code: "unavailable", message: differentOrders, id: first });
-        }
-        if (ordersDiffer) {
-          await this._endAttempts(payment.attemptsElsewhere(first));
-          // Another attempt may have ended this one in the same way, so it renews its holds and looks again.
-          reorderings += 1;
-          renewals += 1;
-          continue;
-        }
-      }
-      if (now() < liveUntil) return true;
-      if (renewals >= renewalsMax) throw new NotCommitted(0, { code: "timed-out", message: ranOut, id: first });
-      // Reserving again extends a live hold, and checks the limits for one that has expired.
-      renewals += 1;
-    }
-  }
-
-  /** Begins a new attempt if this one shares its group with another call. That happens at most once. */
-  private async _changeGroup(payment: _Payment): Promise<boolean> {
-    if (this.name.startsWith(payment.prefix)) return false;
-    await this._release();
-    this._beginAttempt(this._firstLedger(), payment);
-    return true;
-  }
-
-  /** Overlapping attempts must settle on the same ledger, whose key then admits only one of them. */
-  private async _followOtherAttempts(payment: _Payment, replies: _ReserveReplies): Promise<void> {
-    await this._release();
-    // The others may have withdrawn too. Then all of them choose the same ledger.
-    const [first] = await payment.firstLedgersInUse(replies);
-    this._beginAttempt(first ?? payment.defaultFirstLedger(), payment);
-  }
-
-  /**
-   * Releases the holds of attempts that do not follow, as they may have died. They then cannot settle.
-   *
-   * Each one's first ledger comes first, because the attempt must stay visible for as long as it can settle.
-   */
-  private async _endAttempts(attempts: Array<[hold: string, first: string]>): Promise<void> {
-    for (const [hold, first] of attempts) {
-      for (const ids of [[first], [...this._estimates.keys()].filter((id) => id !== first)]) {
-        const requests = ids.map((id) => this._ledger(id).prepare("release", { hold }));
-        const results = await performBatch(this._cluster._caller, requests, undefined, true);
-        const error = results.find((each) => each instanceof HoldfastError && !(each instanceof Refused));
-        if (error) throw error;
-      }
-    }
-  }
-
-  protected async _isPaid(ifUnknown = false): Promise<boolean> {
-    return this._payment()?.isMade(this._firstLedger()) ?? ifUnknown;
-  }
-
-  private _releaseIn(id: string): number | undefined {
-    const { releaseIn, strict } = this._options;
-    if (!strict || id === this._firstLedger()) return releaseIn;
-    return Math.min(Number(releaseIn ?? releaseInDefault) + deliverySeconds, releaseInMax);
-  }
-
-  /** First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused. */
-  private async _reserveOnAll(key: string): Promise<_ReserveReplies> {
-    const since = (id: string) => this._cluster._caller.refusingSince.get(id) ?? Infinity;
-    const ids = [...this._estimates.keys()];
-    const refusing = ids.filter((id) => since(id) < Infinity).sort((one, other) => since(one) - since(other));
-    const note = storableNote(this.note);
-    const replies: _ReserveReplies = new globalThis.Map();
-    for (const part of [...refusing.map((id) => [id]), ids.filter((id) => !refusing.includes(id))]) {
-      for (const [id, reply] of await this._reserveOn(part, key, note)) replies.set(id, reply);
-    }
-    return replies;
-  }
-
-  private async _reserveOn(ids: string[], key: string, note: string | undefined): Promise<_ReserveReplies> {
-    const { refusingSince } = this._cluster._caller;
-    const requests = ids.map((id) => {
-      const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note };
-      return this._ledger(id).prepare("reserve", body, key);
-    });
-    const replies: _ReserveReplies = new globalThis.Map();
-    const results = await performBatch(this._cluster._caller, requests, undefined, this._mayBeHeld.size > 0);
-    let firstError: HoldfastError | undefined;
-    for (const [place, id] of ids.entries()) {
-      const result = results[place];
-      const hasFailed = result instanceof HoldfastError;
-      if (!hasFailed || result instanceof OutcomeUnknown) this._mayBeHeld.add(id);
-      if (!hasFailed) refusingSince.delete(id);
-      if (!hasFailed) replies.set(id, result?.reply as LedgerReserveReply);
-      if (result instanceof Refused && !refusingSince.has(id)) refusingSince.set(id, now());
-      if (refusingSince.size > refusingMax) forgetOldest(refusingSince);
-      if (hasFailed && !firstError) {
-        result.details.id = id;
-        firstError = result;
-      }
-    }
-    if (firstError) throw firstError;
-    return replies;
-  }
-
-  private async _settle(): Promise<void> {
-    try {
-      if (this._state === "settling") await this._sendSettlement();
-    } catch (error) {
-      // Otherwise a call at the same time has got the answer.
-      if (this._state === "settling") this._noteFailure(error);
-      if (this._state === "settling") throw error;
-    }
-    if (this._state !== "settled") await Promise.allSettled([this._release()]);
-    if (this._state === "failed") throw this._failure;
-    if (this._state === "settled" && this._cost === undefined) this._reportMisspeltCost();
-  }
-
-  /** Only after the charge, as an earlier error would release the holds of finished work. */
-  private _reportMisspeltCost(): void {
-    // Its own letters in another order or number, as in “cots” or “costs”.
-    const name = Object.keys(this).find((each) => /^c[ost]{2,4}$/i.test(each));
-    if (name === undefined) return;
-    const error = new TypeError(`the estimate was charged, as “${name}” has no effect: set “cost”`);
-    this._warn(error);
-    throw error;
-  }
-
-  private async _sendSettlement(): Promise<void> {
-    this._settlement ??= this._newSettlement(
-      this._amounts(this._cost ?? {}),
-      { hold: this.name, note: storableNote(this.note), strict: this._options.strict ? true : undefined },
-      [...this.also].map(plainCopy),
-    );
-    try {
-      this.receipt = await this._settlement();
-      this._state = "settled";
-      if (this.receipt.unfinished) this._warn(this.receipt.unfinished);
-    } catch (error) {
-      if (!(error instanceof HoldfastError && (await this._hasAnotherPaid(error)))) throw error;
-      // Otherwise a call at the same time has got the answer.
-      if (this._state !== "settling") return;
-      this._state = "duplicate";
-      this._warn("another attempt has paid for its key, so this one's work is not charged");
-    }
-  }
-
-  /** Whether a settlement has got this error because another reservation has paid for the key. */
-  protected async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
-    // A node says so as soon as another settlement is under way, which may yet be lost or refused.
-    if (error.code === "request-id-conflict" || (error.code === "erased" && hasTag(this._firstLedger()))) {
-      if (await this._isPaid(true)) return true;
-      throw new NotCommitted(error.status, { code: error.code, message: otherAttemptFailed });
-    }
-    // An attempt with another first ledger may have paid, and so ended this one's holds.
-    if (error instanceof Refused && this._estimates.size > 1) {
-      return this._isPaid().catch((other) => Promise.reject(other instanceof NotCommitted ? other : error));
-    }
-    return error.code === "erased";
-  }
-
-  protected _newSettlement([first, ...others]: _Amounts, shared: object, changes: object[]): _Settlement {
-    if (!first) throw new RangeError("a reservation needs a ledger");
-    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...changes];
-    const options = { key: this._settlementKey(), waitSeconds: this._waitFor(also) };
-    let unfenced = this._toFence.filter((id) => id !== first.id);
-    const payment = unfenced.length > 0 && this._payment();
-    return async () => {
-      if (payment) await fence(this._cluster._caller, unfenced, options.key, payment);
-      unfenced = [];
-      return this._ledger(first.id).settle({ ...shared, by: first.by, also }, options);
+  /** One ledger needs no tag, so it gets a plain command. */
+  private _request(command: string, bodies: object[], key: string, wait?: number): _Request {
+    const ids = this._ids;
+    const isAtomic = ids.length > 1;
+    const commands = ids.map((id, place) => ({ id, command, payload: bodies[place] }));
+    return {
+      method: "POST",
+      path:
+        (isAtomic ? "/v1/atomic" : `/v1/entities/ledger/${encodeURIComponent(ids[0])}/${command}`) + search({ wait }),
+      member: isAtomic ? "results" : "receipt",
+      body: encoded(isAtomic ? { kind: "ledger", commands } : bodies[0]),
+      fields: { "Idempotency-Key": key, ...(this._options.key && { "Settlement-Key": this._settlementKey() }) },
+      waitMilliseconds: 1_000 * (wait ?? 0),
+      isQuick: !wait,
     };
   }
 
-  protected _waitFor(also: object[]): number | undefined {
-    const seconds = this._options.waitSeconds ?? 10;
-    return also.length > 0 && seconds > 0 ? seconds : undefined;
+  private async _perform(name: string, request: _Request, deadline?: number): Promise<_Step> {
+    const command = this._command(name, request.fields?.["Idempotency-Key"]);
+    try {
+      const document = await this._caller.perform<_Replied & _Step & { results?: _Replied[] }>(
+        request,
+        command,
+        deadline,
+      );
+      const { results: answers = [document], replayed, payment } = document;
+      this._noteStandings(answers);
+      return { answers, replayed, payment };
+    } catch (error) {
+      if (error instanceof Refused) error.details.id ??= command.id;
+      throw error instanceof OutcomeUnknown ? this._unknown(error, error.message) : error;
+    }
   }
 
-  private _noteFailure(error: unknown): void {
-    if (!(error instanceof OutcomeUnknown || error instanceof NotCommitted)) {
-      this._state = "failed";
+  /** A retry of the call needs the call's key, and not that of a step. */
+  private _unknown({ status, details }: HoldfastError, message: string): OutcomeUnknown {
+    return new OutcomeUnknown(status, { ...details, message }, this._options.key ?? "");
+  }
+
+  private _noteStandings(answers: Array<_Replied | HoldfastError>): void {
+    for (const [place, [id, estimate]] of [...this._estimates].entries()) {
+      const answer = answers[place];
+      if (!answer || answer instanceof HoldfastError) continue;
+      this._standings.set(id, { remaining: remainingOf(estimate, answer.reply), expiresIn: answer.expiresIn });
+    }
+  }
+
+  private async _reserve(): Promise<void> {
+    this._caller.resender.requireRoom();
+    if (await this._holdUnlessPaid()) return;
+    this._state = "duplicate";
+    await Promise.allSettled([this._release()]);
+    const texts = this._ids.map((id) => encoded({ kind: "ledger", id, query: "balance" }));
+    const queries = texts.map((_text) => ({ _text, _result: (answer: _Replied) => answer }));
+    this._noteStandings(await performBatch(this._caller, queries));
+  }
+
+  private _isPaid(payment: _PaymentOutcome | undefined): Promise<boolean> {
+    return isPaid(this._caller, this._options.key, this._ids, payment);
+  }
+
+  /** Returns true once all holds are known to be live, and false if the call is paid already. */
+  private async _holdUnlessPaid(): Promise<boolean> {
+    const shared = { hold: this.name, releaseIn: this._options.releaseIn, note: storableNote(this.note) };
+    const bodies = [...this._estimates.values()].map((estimate) => ({ ...estimate, ...shared }));
+    const milliseconds = 1_000 * Number(shared.releaseIn ?? releaseInDefault);
+    // Reserving again extends a live hold, and checks the limits for one that has expired.
+    for (let renewals = 0; renewals <= renewalsMax; renewals++) {
+      const request = {
+        ...this._request("reserve", bodies, this._stepKey(`reserve-${renewals}`)),
+        isUrgent: renewals > 0,
+      };
+      // A hold starts after its request is sent, so this needs no comparison with a node's clock.
+      const began = now();
+      for (const id of this._ids) this._mayBeHeld.add(id);
+      let step: _Step;
+      try {
+        step = await this._perform("reserve", request);
+      } catch (error) {
+        if (!(error instanceof HoldfastError)) throw error;
+        if (renewals === 0 && !(error instanceof OutcomeUnknown) && error.status !== 200) this._mayBeHeld.clear();
+        if (["refused", "keys-full"].includes(error.code) && (await this._isPaid(error.details.payment))) return false;
+        throw error;
+      }
+      if (await this._isPaid(step.payment)) return false;
+      this._lateAt = now() + milliseconds + 1_000 * lateSeconds;
+      if (now() < began + milliseconds) return true;
+    }
+    throw new NotCommitted(0, { code: "timed-out", message: ranOut });
+  }
+
+  /** `milliseconds`: the time for its attempts, apart from the wait for transfers. */
+  private async _settle(milliseconds = Infinity): Promise<void> {
+    const { resender } = this._caller;
+    const isDue = this._state === "settling" || (this._state === "settled" && this._failure instanceof OutcomeUnknown);
+    const unanswered = isDue && this._settlement && (await this._sendSettlement(this._settlement, milliseconds));
+    const description = `${this._options.key ?? this.name} on ${this._ids.join(", ")}, as ${this._id}`;
+    if (unanswered && this._state === "settling") {
+      if (now() < this._lateAt) {
+        const error = this._unknown(unanswered, `${resent}: ${unanswered.message}`);
+        if (!resender.steps.has(description)) {
+          this._warn(error);
+          resender.add(description, (milliseconds) => this._settle(milliseconds));
+        }
+        throw error;
+      }
+      this._fail(this._unknown(unanswered, `the settlement has had no response, and is now too late; ${mayBeCharged}`));
+    }
+    resender.steps.delete(description);
+    if (this._state !== "settled") await Promise.allSettled([this._release()]);
+    if (this._failure) throw this._failure;
+  }
+
+  /** Returns the error if the settlement has to be repeated. A call at the same time may end it meanwhile. */
+  private async _sendSettlement(request: _Request, milliseconds: number): Promise<HoldfastError | undefined> {
+    try {
+      const step = await this._perform("settle", request, now() + milliseconds + (request.waitMilliseconds ?? 0));
+      const answer = step.answers[0] as _Replied;
+      this.receipt = receiptOf(answer, step.replayed, this._estimates.get(this._ids[0]));
+      const command = this._command("settle", this._options.key);
+      this._failure = request.waitMilliseconds ? unfinishedOf(this._caller, command, answer, this.receipt) : undefined;
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      // With this status, only the reply is unusable.
+      if (error.status !== 200) return this._noteFailure(error);
       this._failure = error;
     }
-    this._warn(error);
+    this._state = "settled";
+    if (this._failure) this._warn(this._failure);
+    return undefined;
   }
 
-  protected async _release(): Promise<void> {
+  private async _noteFailure(cause: HoldfastError): Promise<HoldfastError | undefined> {
+    const found =
+      cause.code === "request-id-conflict" && (await this._isPaid(cause.details.payment).catch((each) => each));
+    // A node reports a conflict as soon as another settlement is under way, which may yet be lost or refused.
+    if (cause.code === "request-id-conflict" && !found) return cause;
+    const error = found instanceof HoldfastError ? found : cause;
+    if (error instanceof OutcomeUnknown || error instanceof NotCommitted || this._state !== "settling") return error;
+    const isForgotten = this._options.key === undefined && now() > this._settlingSince + 1_000 * keySeconds;
+    if (found === true) {
+      this._state = "duplicate";
+      this._warn("another attempt has paid for its key, so this one's work is not charged");
+    } else if (error instanceof Refused && isForgotten) {
+      // The shard has forgotten the generated key, so it may be this very settlement that has ended the hold.
+      this._fail(new OutcomeUnknown(504, { code: "key-expired", message: `${error.message}; ${mayBeCharged}` }, ""));
+    } else {
+      this._fail(error);
+    }
+    return undefined;
+  }
+
+  /** Releases each hold by itself, because one may be gone already, as after an erasure. */
+  private async _release(): Promise<void> {
     const ids = [...this._mayBeHeld];
     const key = this._stepKey("release");
-    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, key));
-    const results = await performBatch(this._cluster._caller, requests, undefined, true);
+    const requests = ids.map((id) => ({
+      _text: encoded({ kind: "ledger", id, command: "release", payload: { hold: this.name }, key }),
+      _result: () => undefined,
+      _command: this._command("release", key, id),
+    }));
+    const results = await performBatch(this._caller, requests, undefined, true);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
       const result = results[place];
-      // These two mean that the hold is gone.
-      if (result instanceof HoldfastError && !["refused", "erased"].includes(result.code)) firstError ??= result;
+      // These mean that the hold is gone.
+      if (result && result.status !== 200 && !["refused", "erased"].includes(result.code)) firstError ??= result;
       else this._mayBeHeld.delete(id);
     }
     if (this._mayBeHeld.size > 0) {
@@ -635,9 +559,4 @@ export class LedgerReservation {
     }
     if (this._state === "releasing") this._state = "released";
   }
-}
-
-/** Whether a reservation can fail with this error although its call has been paid. */
-export function mayBePaid(error: unknown): error is HoldfastError {
-  return error instanceof HoldfastError && ["refused", "keys-full"].includes(error.code);
 }

@@ -29,14 +29,22 @@ export interface Receipt<Reply> {
    * happened again.
    */
   replayed?: boolean;
-  /** After `waitSeconds`: why the command's messages and effects have not ended yet. */
+  /** After `waitSeconds: 0`: why the command's messages and effects have not ended yet. */
   unfinished?: string;
+  /** What the command's limit still allows, if it has one. */
+  remaining?: number;
+  /** The seconds until the entity's window ends, rounded up, if one is running. */
+  expiresIn?: number;
 }
 
 /** A node's answer to a command. That to a query has only the reply. */
 export interface _Replied {
   reply: unknown;
   receipt: Erased["receipt"];
+  id?: string;
+  expiresIn?: number;
+  unfinished?: string;
+  undelivered?: boolean;
 }
 
 /** A command or query for a batch. A command has its key already, so it takes effect once, however often it is sent. */
@@ -45,6 +53,7 @@ export interface Prepared<Result> {
   readonly _text: string;
   readonly _result: (answer: _Replied, isReplayed: boolean) => Result;
   readonly _command?: _Command;
+  readonly _hasTransfers?: boolean;
 }
 
 /** An entity's state after `revision` events. */

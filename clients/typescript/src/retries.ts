@@ -1,11 +1,13 @@
 // Chooses nodes and retries.
 
-import { tokenField, warnOnce, within } from "./arguments.js";
+import { tokenField, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { _Connections } from "./exchanges.js";
+import { inexactError } from "./json.js";
 import { mayBeForgotten } from "./keys.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
 import { _Place, _Progress, _Queue } from "./queue.js";
+import { _Resender } from "./resending.js";
 import type { _Command } from "./results.js";
 import { now, pause } from "./timing.js";
 import {
@@ -52,8 +54,9 @@ export class _Attempts {
     private readonly caller: _Caller,
     private readonly signal: _CallOptions["signal"],
     waitMilliseconds = 0,
+    deadline = Infinity,
   ) {
-    this.deadline = now() + caller.timeout + waitMilliseconds;
+    this.deadline = Math.min(deadline, now() + caller.timeout + waitMilliseconds);
     this.local = caller.local;
     this.untried = caller.nodes;
   }
@@ -121,7 +124,7 @@ export class _Attempts {
     node.noteAnswer();
     if (node.address && [502, 503, 504].includes(answer.status)) node.needsAddress = true;
     this.hasAnswer = true;
-    const document = answer.lines ?? documentOf(answer, request.member, this.caller.isExact);
+    const document = answer.lines ?? documentOf(answer, request.member);
     if (document instanceof _Failure) return document;
     node.avoidedUntil = 0;
     if (request.isLocal && this.caller.local === this.local) this.caller.local = node;
@@ -195,8 +198,7 @@ export class _Caller {
   readonly endings = new globalThis.Set<Promise<void>>();
   /** For each open reservation, by its random id: the beginning of a warning that it was left open. */
   readonly openReservations = new globalThis.Map<string, string>();
-  /** Since when each of these ledgers has refused all reservations. */
-  readonly refusingSince = new globalThis.Map<string, number>();
+  readonly resender = new _Resender();
   private readonly doubts = new globalThis.Set<string>();
   private turn: number;
 
@@ -207,7 +209,7 @@ export class _Caller {
     const connectionsMax = within("connectionsMax", options.connectionsMax ?? share, 1, Infinity);
     const transport = options.transport ?? "fetch";
     if (transport !== "fetch" && transport !== "node:http") {
-      warnOnce("the option “transport”", "has no effect, unless it is “fetch” or “node:http”");
+      throw new RangeError(`the transport is “fetch” or “node:http”, not “${transport}”`);
     }
     this.nodes = listed.map((url) => {
       const connections = transport === "node:http" ? _Connections.to(url) : undefined;
@@ -294,15 +296,19 @@ export class _Caller {
     if (this.doubts.size > 0) this.doubts.delete(identity(command));
   }
 
+  noteDoubt(command: _Command): void {
+    command.mayHaveHappened = true;
+    if (command.key !== undefined) this.doubts.add(identity(command));
+    if (this.doubts.size > doubtsMax) this.doubts.delete(this.doubts.values().next().value as string);
+  }
+
   /** Returns what the caller gets if this is the last attempt, and whether another may follow. */
   noteFailure(command: _Command | undefined, failure: _Failure): { error: HoldfastError; mayRepeat: boolean } {
     const { status, details, isTemporary } = failure;
     if (command && failure.answersKey) {
       this.doubts.delete(identity(command));
     } else if (command && (failure.mayHaveHappened || command.mayHaveHappened || this.doubts.has(identity(command)))) {
-      command.mayHaveHappened = true;
-      if (command.key !== undefined) this.doubts.add(identity(command));
-      if (this.doubts.size > doubtsMax) forgetOldest(this.doubts);
+      this.noteDoubt(command);
       return {
         error: new OutcomeUnknown(status, details, command.key ?? ""),
         mayRepeat: isTemporary && command.key !== undefined && !mayBeForgotten(command),
@@ -317,13 +323,15 @@ export class _Caller {
   }
 
   /** Tries the nodes until one answers. */
-  async perform<Result>(request: _Request, command?: _Command): Promise<Result> {
-    const attempts = new _Attempts(this, request.signal, request.waitMilliseconds);
+  async perform<Result>(request: _Request, command?: _Command, deadline?: number): Promise<Result> {
+    const attempts = new _Attempts(this, request.signal, request.waitMilliseconds, deadline);
     for (;;) {
       const answer = await attempts.make<Result>(request, [command]);
       if (!(answer instanceof _Failure && answer.isTemporary)) attempts.noteFinalAnswer();
       if (!(answer instanceof _Failure)) {
         this.noteReceipt(command);
+        const inexact = !this.isExact && inexactError(answer as object, answer, command !== undefined);
+        if (inexact) throw inexact;
         return answer;
       }
       const { error, mayRepeat } = this.noteFailure(command, answer);
@@ -332,11 +340,6 @@ export class _Caller {
       throw error instanceof NotCommitted && request.signal?.aborted ? request.signal.reason : error;
     }
   }
-}
-
-export function forgetOldest(remembered: globalThis.Set<string> | globalThis.Map<string, unknown>): void {
-  const [oldest] = remembered.keys();
-  if (oldest !== undefined) remembered.delete(oldest);
 }
 
 /** The first of the nodes with the least rank. Ranks compare like words in a dictionary. */

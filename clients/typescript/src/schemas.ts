@@ -13,28 +13,28 @@ export interface CounterIncremented {
 
 export type CounterEvent = Change<"incremented", CounterIncremented>;
 
-export interface CounterIncrement {
-  by: number;
-}
-
-export interface CounterRefusal {
-  balance: number;
-  by: number;
-}
-
 export interface CounterAdd {
   by: number;
   min?: number | null;
   max?: number | null;
   expiresIn?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
 }
 
-export interface CounterAddRefusal {
+export interface CounterRefusal {
   balance: number;
   by: number;
   min?: number | null;
   max?: number | null;
   expiresAt?: number | null;
+}
+
+export interface CounterIncrement {
+  by: number;
+  min?: number | null;
+  max?: number | null;
+  expiresIn?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
 }
 
 export interface CounterSet {
@@ -64,6 +64,12 @@ export interface LedgerStateUndelivered {
   reason: string;
 }
 
+export interface LedgerWindow {
+  expiresIn?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
+  until?: number | null;
+}
+
 export interface LedgerState {
   balance: number;
   held: number;
@@ -72,6 +78,7 @@ export interface LedgerState {
   expired: Record<string, LedgerExpired>;
   undelivered: Array<LedgerStateUndelivered>;
   unlistedThrough?: number | null;
+  window?: LedgerWindow | null;
 }
 
 export interface LedgerAlso {
@@ -146,6 +153,19 @@ export interface LedgerEventUndelivered {
   reason: string;
 }
 
+export interface LedgerWindowStarted {
+  by: number;
+  balance: number;
+  until: number;
+  expiresIn?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
+}
+
+export interface LedgerWindowEnded {
+  by: number;
+  balance: number;
+}
+
 export type LedgerEvent =
   | Change<"added", LedgerAdded>
   | Change<"reserved", LedgerReserved>
@@ -154,12 +174,16 @@ export type LedgerEvent =
   | Change<"released", LedgerReleased>
   | Change<"expired", LedgerEventExpired>
   | Change<"forgotten", LedgerForgotten>
-  | Change<"undelivered", LedgerEventUndelivered>;
+  | Change<"undelivered", LedgerEventUndelivered>
+  | Change<"windowStarted", LedgerWindowStarted>
+  | Change<"windowEnded", LedgerWindowEnded>;
 
 export interface LedgerAdd {
   by: number;
   min?: number | null;
   max?: number | null;
+  expiresIn?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
   note?: string | null;
   also?: Array<LedgerAlso> | null;
 }
@@ -171,7 +195,7 @@ export interface LedgerAddReply {
 }
 
 export interface LedgerRefusal {
-  reason: "limit" | "unknown-hold" | "hold-differs" | "wrong-sign" | "too-many-holds" | "overflow";
+  reason: "limit" | "unknown-hold" | "hold-differs" | "wrong-sign" | "too-many-holds" | "overflow" | "has-window" | "not-empty";
   balance: number;
   held: number;
   available: number;
@@ -180,6 +204,7 @@ export interface LedgerRefusal {
   max?: number | null;
   hold?: string | null;
   estimate?: number | null;
+  expiresAt?: number | null;
 }
 
 export interface LedgerReserve {
@@ -187,6 +212,8 @@ export interface LedgerReserve {
   by: number;
   min?: number | null;
   max?: number | null;
+  expiresIn?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
   releaseIn?: number | null;
   note?: string | null;
 }
@@ -213,6 +240,7 @@ export interface LedgerSettleReply {
   overrun: number;
   late: boolean;
   call?: string | null;
+  estimates?: string | null;
 }
 
 export interface LedgerRelease {
@@ -286,12 +314,13 @@ export interface LedgerAttemptsReply {
 
 export interface _Refusals {
   "counter": {
-    "increment": CounterAddRefusal;
-    "add": CounterAddRefusal;
+    "add": CounterRefusal;
+    "increment": CounterRefusal;
     "set": any;
   };
   "ledger": {
     "add": LedgerRefusal;
+    "increment": LedgerRefusal;
     "reserve": LedgerRefusal;
     "settle": LedgerRefusal;
     "release": LedgerRefusal;

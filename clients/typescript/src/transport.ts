@@ -261,18 +261,19 @@ function tlsFailure(code: string, reason: string, isUntrusted: boolean): string 
 }
 
 /** A node's document. Its error, and anything from a proxy, is a `_Failure`. */
-export function documentOf({ status, header, text }: _Answer, member: string | undefined, isExact: boolean): object {
+export function documentOf({ status, header, text }: _Answer, member: string | undefined): object {
   const isSuccess = status === 200 || status === 202;
   let document: { error?: ErrorDetails; [member: string]: unknown } | undefined;
   try {
-    document = decoded(text, isExact);
+    document = decoded(text);
   } catch {
     // It is not from a node.
   }
   if (isSuccess && member && document?.[member] !== undefined) {
-    return header("idempotent-replayed") === "true" && ("reply" in document || member === "results")
-      ? { ...document, replayed: true }
-      : document;
+    if (header("idempotent-replayed") === "true" && ("reply" in document || member === "results")) {
+      document.replayed = true;
+    }
+    return document;
   }
   const seconds = header("retry-after") ?? "";
   const retryAfter = /^\d+$/.test(seconds) ? Number(seconds) * 1_000 : undefined;

@@ -34,9 +34,29 @@ import uuid
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from typing import Any, Generic, Literal, NotRequired, TypeVar, TypedDict, Unpack, overload
 from urllib.parse import quote, urlencode, urlsplit
+
+# Computes what a limit still allows.
+
+
+def _remaining(command: Any, figures: Any) -> int | None:
+    """None unless the command has a limit that its amount moves towards. Holds that move towards it count too.
+
+    `figures` is a counter's balance, or a ledger's reply or refusal.
+    """
+    if not isinstance(figures, dict):
+        figures = {"balance": figures}
+    try:
+        balance, held = figures["balance"], figures.get("held", 0)
+        net = figures.get("available", balance) - balance
+        if command["by"] < 0:
+            return max(0, int(balance + (net - held) // 2 - command["min"]))
+        return max(0, int(command["max"] - balance - (net + held) // 2))
+    except (TypeError, LookupError):
+        return None
+
 
 # How a call can fail.
 #
@@ -74,6 +94,11 @@ class Refused(HoldfastError):
     def refusal(self) -> Any:
         return self.details.get("refusal")
 
+    @property
+    def remaining(self) -> int | None:
+        """What the limit of a counter or ledger still allows; None for any other refusal."""
+        return _remaining(self.refusal, self.refusal)
+
 
 class NotCommitted(HoldfastError):
     """Nothing happened, and nothing will: no node could execute the command in time.
@@ -93,6 +118,24 @@ class OutcomeUnknown(HoldfastError):
         self.key = key
 
 
+class Undelivered(HoldfastError):
+    """The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages.
+
+    This is final: nothing is refunded, and a retry under the same key raises it again.
+    """
+
+    receipt: Any = None
+
+
+class IncompleteBatch(HoldfastError):
+    """Some requests of a batch have neither a result nor a refusal. `status` and `code` are those of the first.
+
+    `results` has each request's result or error. To retry, pass the same prepared requests again.
+    """
+
+    results: list[Any]
+
+
 # Checks and encodes the caller's arguments.
 #
 # A default applies only where the caller has left something out on purpose. A value that has gone missing is an error.
@@ -102,7 +145,9 @@ _log = logging.getLogger("holdfast")
 # The default of a parameter for which None does not mean that it was left out.
 _OMITTED: Any = ...
 
-_LIMIT_OR_TIME = re.compile("min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|(if)?revision")
+_Seconds = int | timedelta
+_Period = Literal["minute", "hour", "day", "month"]
+_TRANSFER_SECONDS = 10
 
 
 def _is_node_url(text: str) -> bool:
@@ -112,10 +157,27 @@ def _is_node_url(text: str) -> bool:
 
 def _plain_url(text: str) -> str:
     url = urlsplit(text)
-    plain = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path.rstrip('/')}"
     if "@" in url.netloc or url.query or url.fragment:
-        _log.warning("%s: a URL's user, password and parameters are not sent", plain)
-    return plain
+        raise ValueError("a node's URL has no user, password or parameters: pass a token as token=")
+    return f"{url.scheme}://{url.netloc}{url.path.rstrip('/')}"
+
+
+def _seconds(duration: Any) -> Any:
+    if not isinstance(duration, timedelta):
+        return duration
+    seconds = duration.total_seconds()
+    return int(seconds) if seconds.is_integer() else seconds
+
+
+def _wait_seconds(wait: int | None, has_transfers: bool) -> int | None:
+    """A transfer has not happened before its receiver has accepted it, so a call waits for that by default."""
+    wait = _seconds(wait)
+    _require_optional("wait", wait)
+    return _TRANSFER_SECONDS if wait is None and has_transfers else wait
+
+
+def _has_transfers(kind: str, body: object) -> bool:
+    return kind == "ledger" and isinstance(body, dict) and bool(body.get("also"))
 
 
 def _require(name: str, value: float, least: float, most: float) -> None:
@@ -139,7 +201,7 @@ def _required(name: str, value: object) -> object:
 
 
 def _optional_body(body: object) -> object:
-    """The body of a message without required fields. A node would ignore any other value, such as a time or a key."""
+    """The body of a message without required fields. Any other value is a misplaced option."""
     if body is None or isinstance(body, dict):
         return body
     raise HoldfastError(400, {"code": "malformed", "message": f"the body is a dict, not {body!r}; nothing was sent"})
@@ -169,8 +231,8 @@ def _whole_number(value: Any) -> int | None:
     return int(value) if is_number and math.isfinite(value) and value == int(value) else None
 
 
-def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> dict[str, object]:
-    """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name.
+def _amount_body(field: str, amount: object, body: object, **limits: object) -> dict[str, object]:
+    """The body of `add` or `set`. The caller passes either the amount or the whole body, which may be by name.
 
     A missing amount is sent as null for the node to reject, so that in a batch it fails only its own command.
     """
@@ -183,17 +245,17 @@ def _counter_body(field: str, amount: object, body: object, **limits: int | None
     for name, value in limits.items():
         if value is not None and fields.get(name) not in (None, value):
             raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
-    return fields | {name: value for name, value in limits.items() if value is not None}
+        if value is not None:
+            fields[name] = value
+    if "expiresIn" in fields:
+        fields["expiresIn"] = _seconds(fields["expiresIn"])
+    return fields
 
 
-def _increment(amount: object, body: object, **limits: int | None) -> tuple[str, object]:
-    """The command and the body for `increment`. Only `add` has limits, so a call with a limit sends that command."""
-    # A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped.
-    for name, value in _counter_body("by", amount, body).items():
-        if value is not None and _LIMIT_OR_TIME.fullmatch(re.sub("[-_]", "", str(name)).lower()):
-            raise TypeError(f"{name} would have no effect in the body of increment(); nothing was sent")
-    has_limit = any(value is not None for value in limits.values())
-    return "add" if has_limit else "increment", _counter_body("by", amount, body, **limits)
+def _increment(kind: str, amount: object, body: object, **limits: object) -> tuple[str, object]:
+    """The command and the body for `increment`. A token or a node of the previous release may tell it from `add`."""
+    fields = _amount_body("by", amount, body, **limits)
+    return "increment" if kind == "counter" and len(fields) == 1 else "add", fields
 
 
 def _for_json(value: object) -> int:
@@ -495,6 +557,7 @@ class _Attempt:
         self.is_sent = False
         self.is_given_up = False
         self.is_untrusted = False
+        self.has_connected_late = False
         self._caller = caller
         self._end = self.began + seconds
         self._patience = patience
@@ -533,6 +596,11 @@ class _Attempt:
         if time.monotonic() >= self._end:
             raise self.give_up("timed out")
 
+    def late_connection(self) -> _Failure | None:
+        """A blocking lookup of a name can outlast the time. A request would then be in doubt for no reason."""
+        self.has_connected_late = time.monotonic() >= self._end
+        return self._failure("the time ran out while connecting") if self.has_connected_late else None
+
     def expect_events(self) -> None:
         """Starts the wait for the next bytes of an event stream."""
         self._quiet_since = time.monotonic()
@@ -568,7 +636,7 @@ def _tls_advice(error: ssl.SSLError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         if re.search("expired|not yet valid", words):
             return ". Renew the server's certificate, or correct this machine's clock"
-        return ". Check the host's name, and pass your CA in `context`"
+        return ". Check the host's name, and pass your CA's file as `ca`"
     if re.search("alert.*(certificate|unknown ca)", words):
         return ". The server requires a client certificate that it accepts: load a current one into `context`"
     if re.search("wrong version number|packet length too long|record layer failure", words):
@@ -655,8 +723,12 @@ class Receipt(Generic[_Reply]):
     revision: int
     # True if the key was used before, perhaps by a retry within this call: nothing happened again.
     replayed: bool = field(default=False, compare=False)
-    # After `wait`: why the command's messages and effects have not ended yet.
+    # After `wait=0`: why the command's messages and effects have not ended yet.
     unfinished: str | None = field(default=None, compare=False)
+    # What the command's limit still allows; None without one.
+    remaining: int | None = field(default=None, compare=False)
+    # The seconds until the entity's window ends, rounded up; None if none is running.
+    expires_in: int | None = field(default=None, compare=False)
 
     def __eq__(self, other: object) -> bool:
         """Only warns of a comparison with a number, because a search in a batch's results may make one."""
@@ -676,6 +748,7 @@ class Prepared(Generic[_Result]):
     _text: bytes = field(repr=False)
     _result: Callable[[Any], _Result] = field(repr=False)
     _command: _Command | None = field(default=None, repr=False, compare=False)
+    _has_transfers: bool = field(default=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -752,6 +825,62 @@ class Change(Recorded[_Type, _Data]):
     id: str
     shard: str
     position: NotRequired[str]
+
+
+# Keeps sending the settlements that have no response yet.
+
+_UNSETTLED_MAX = 1_000
+# The time for one settlement before the next has its turn, and the pause between two rounds.
+_TURN_SECONDS = 1.0
+
+
+class _Resender:
+    """Belongs to one client in one process. Its thread does not keep the process alive."""
+
+    def __init__(self) -> None:
+        # By their descriptions. Each takes the time for its attempts, and removes itself once it has ended.
+        self.steps: dict[str, Callable[[float], object]] = {}
+        # A signal handler may settle, too.
+        self._lock = threading.RLock()
+        self._is_running = False
+
+    def require_room(self) -> None:
+        if len(self.steps) >= _UNSETTLED_MAX:
+            message = f"{len(self.steps)} earlier settlements have no response yet, so the work was not started"
+            raise NotCommitted(0, {"code": "unavailable", "message": message})
+
+    def add(self, description: str, step: Callable[[float], object]) -> None:
+        # A process that is ending can start no thread.
+        with self._lock, contextlib.suppress(builtins.RuntimeError):
+            self.steps[description] = step
+            if not self._is_running:
+                threading.Thread(target=self._run, name="holdfast-settlements", daemon=True).start()
+                self._is_running = True
+
+    def _run(self) -> None:
+        while True:
+            time.sleep(_TURN_SECONDS)
+            self._send(math.inf)
+            with self._lock:
+                if not self.steps:
+                    self._is_running = False
+                    return
+
+    def _send(self, deadline: float) -> None:
+        for description, step in self.steps.copy().items():
+            if description in self.steps and (left := deadline - time.monotonic()) > 0:
+                step(min(_TURN_SECONDS, left))
+
+    def finish(self, seconds: float) -> None:
+        """Tries for so long, and then raises an error that names the rest."""
+        deadline = time.monotonic() + seconds
+        while self.steps and time.monotonic() < deadline:
+            self._send(deadline)
+            if self.steps:
+                time.sleep(max(0, min(_TURN_SECONDS / 4, deadline - time.monotonic())))
+        if rest := list(self.steps.copy()):
+            message = f"these settlements have no response, and may be lost when the process ends: {'; '.join(rest)}"
+            raise OutcomeUnknown(0, {"code": "outcome-unknown", "message": message})
 
 
 # Chooses nodes and retries. It has no I/O of its own, and is written as coroutines, so that all clients share it.
@@ -893,6 +1022,11 @@ class _Attempts:
         if self._last.has_given_way:
             self._is_slow = True
             return True
+        if self._last.has_connected_late:
+            # The next attempt, or the next call, uses that connection.
+            caller._turn -= 1
+            self.is_exhausted = now >= self._deadline
+            return not self.is_exhausted
         # A node that is down is used again once it passes a readiness check. Any other node is tried last for a
         # period that grows with the duration of the failed attempt, because a slow failure costs callers more.
         if not node.is_down(caller._patience):
@@ -929,7 +1063,8 @@ class _Caller:
         urls: str | Sequence[str],
         *,
         token: str | None = None,
-        timeout: float | None = None,
+        timeout: float | timedelta | None = None,
+        ca: str | os.PathLike[str] | None = None,
         context: ssl.SSLContext | None = None,
         batch_count_max: int = _BATCH_COUNT_MAX,
         batch_bytes_max: int = _BATCH_BYTES_MAX,
@@ -938,7 +1073,8 @@ class _Caller:
         """`urls`: a list, or one text with commas between them.
 
         `timeout`: seconds for a call with all its attempts. By default 30, and its wait behind calls that get answers.
-        `context`: TLS settings; by default the system's CAs are trusted.
+        `ca`: the file of the only CA to trust; by default the system's CAs are trusted.
+        `context`: all TLS settings, in place of `ca`.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
         `connections_max`: for each node; by default 128, and 512 for all. Further calls wait for their turn.
         """
@@ -947,18 +1083,23 @@ class _Caller:
             raise ValueError("name nodes by their URLs, as http://127.0.0.1:7480")
         self._has_default_timeout = timeout is None
         # What is left until a deadline may be negative. A call then makes one attempt.
-        timeout = 30.0 if timeout is None else max(timeout, 0)
-        _require("timeout", timeout, 0, math.inf)
+        seconds = 30.0 if timeout is None else max(_seconds(timeout), 0)
+        _require("timeout", seconds, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
         self._connections_max = _default_connections(len(listed)) if connections_max is None else connections_max
         _require("connections_max", self._connections_max, 1, math.inf)
         self._nodes = [_Node(_plain_url(url)) for url in listed]
         self._fields = {"Content-Type": "application/json"} | _token_field(token)
-        self._timeout = timeout
-        self._patience = min(_PATIENCE_SECONDS, timeout / 8)
+        self._timeout: float = seconds
+        self._patience = min(_PATIENCE_SECONDS, seconds / 8)
         self._progress = _Progress()
+        if ca is not None and context is not None:
+            raise ValueError("pass either ca or context")
+        self._ca = ca
         self._context = context
+        # A file that cannot be read is an error now.
+        self._tls_context()
         self._batch_count_max = batch_count_max
         self._batch_bytes_max = batch_bytes_max
         # Programs that make a single call must not all choose the first node.
@@ -966,13 +1107,25 @@ class _Caller:
         # Local reads stay with one node, as another replica may be behind it.
         self._local = self._nodes[0]
         self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
-        # Since when each of these ledgers has refused all reservations.
-        self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
+        self._resenders: dict[int, _Resender] = {}
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy has no connections, and resends nothing."""
+        return vars(self) | {"_by_process": {}, "_by_loop": {}, "_resenders": {}}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
         # Its times were those of another machine's clock.
         self._progress = _Progress()
+
+    def _tls_context(self) -> ssl.SSLContext | None:
+        """Each process makes its own from `ca`, because gevent cannot use one from before its patch."""
+        return self._context if self._ca is None else ssl.create_default_context(cafile=self._ca)
+
+    @property
+    def _resender(self) -> _Resender:
+        """After a fork, the parent goes on with its settlements."""
+        return self._resenders.get(os.getpid()) or self._resenders.setdefault(os.getpid(), _Resender())
 
     def _queue(self, node: _Node) -> _Queue:
         raise builtins.NotImplementedError
@@ -1106,8 +1259,12 @@ class _Caller:
 
 
 # Sends a batch in parts, and repeats the requests that have no final answer.
+#
+# An entity's requests take effect in their order. The node keeps that order within a part. The client sends no request
+# while an earlier one for that entity is left without a final result.
 
 _KEY_IS_KNOWN = ("accepted", "refused", "request-id-conflict", "erased")
+_NOT_ITS_TURN = "not sent, because an earlier request of the batch for this entity has no final result"
 
 
 class _Item:
@@ -1120,6 +1277,44 @@ class _Item:
         self.command = replace(command, may_have_happened=False) if command and command.key is None else command
         self.result: Any = None
 
+    @property
+    def entity(self) -> tuple[str, str]:
+        request = json.loads(self.prepared._text)
+        return request["kind"], request["id"]
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it may still take effect, or is to be sent again. With status 202, it has taken effect."""
+        return isinstance(self.result, (NotCommitted, OutcomeUnknown)) and self.result.status != 202
+
+
+def _unfinished(caller: _Caller, command: _Command, answer: Any, receipt: Any) -> HoldfastError | None:
+    """The error for a command whose wait has ended before its transfers, messages or effects took effect."""
+    if not answer.get("unfinished"):
+        return None
+    id = answer.get("id", command.id)
+    details = {"message": f"{command.kind} {id!r}: {answer['unfinished']}", "id": id}
+    if not answer.get("undelivered"):
+        caller._note_doubt(command)
+        return OutcomeUnknown(202, details | {"code": "unfinished"}, command.key or "")
+    error = Undelivered(202, details | {"code": "undelivered"})
+    error.receipt = receipt
+    return error
+
+
+async def _complete_batch(
+    caller: _Caller, requests: Iterable[Prepared[_Result]], wait: int | None
+) -> list[_Result | Refused]:
+    """Raises unless each result is a receipt, a reply or a refusal."""
+    results: list[Any] = await _perform_batch(caller, requests, wait=wait)
+    errors = [each for each in results if isinstance(each, HoldfastError) and not isinstance(each, Refused)]
+    if not errors:
+        return results
+    message = f"{len(errors)} of the batch's {len(results)} requests have failed, the first with: {errors[0]}"
+    error = IncompleteBatch(errors[0].status, {"code": errors[0].code, "message": message})
+    error.results = results
+    raise error
+
 
 async def _perform_batch(
     caller: _Caller,
@@ -1128,18 +1323,20 @@ async def _perform_batch(
     is_urgent: bool = False,
     wait: int | None = None,
 ) -> list[_Result | HoldfastError]:
-    _require_optional("wait", wait)
-    head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
     items = [_Item(request) for request in requests]
+    wait = _wait_seconds(wait, any(item.prepared._has_transfers for item in items))
+    head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
+    blocked: set[tuple[str, str]] = set()
     waiting = collections.deque(items)
     bytes_max = caller._batch_bytes_max
     answered_at = time.monotonic()
     while waiting:
-        part = await _without_forgotten(caller, _take_part(waiting, caller._batch_count_max, bytes_max))
+        part = _take_part(waiting, caller._batch_count_max, bytes_max)
+        part = _in_turn(caller, part, await _without_forgotten(caller, part), blocked)
         if not part:
             continue
         attempts = _Attempts(caller, head.wait, deadline)
-        too_large = await _perform_part(caller, attempts, part, head)
+        too_large = await _perform_part(caller, attempts, part, head, blocked)
         if too_large:
             waiting.extendleft(reversed(too_large))
             bytes_max = len(_batch_body(too_large)) // 2
@@ -1189,7 +1386,26 @@ async def _without_forgotten(caller: _Caller, items: list[_Item]) -> list[_Item]
     return [item for item in items if item not in old or item.result is None]
 
 
-async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request) -> list[_Item]:
+def _in_turn(caller: _Caller, items: list[_Item], wanted: list[_Item], blocked: set[tuple[str, str]]) -> list[_Item]:
+    """Those of the wanted items that overtake no other. An open item that is not wanted blocks its entity."""
+    if not blocked and len(wanted) == len(items):
+        return wanted
+    is_wanted = set(wanted)
+    sent = []
+    for item in items:
+        if item not in is_wanted:
+            if item.is_open:
+                blocked.add(item.entity)
+        elif not blocked or item.entity not in blocked:
+            sent.append(item)
+        elif item.result is None:
+            item.result, _ = caller._note_failure(item.command, _Failure(0, {"message": _NOT_ITS_TURN}, is_sent=False))
+    return sent
+
+
+async def _perform_part(
+    caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request, blocked: set[tuple[str, str]]
+) -> list[_Item]:
     """Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts."""
     while True:
         request = replace(head, content=_batch_body(items))
@@ -1202,18 +1418,24 @@ async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item]
             outcomes = [failure] * len(items)
         if not any(isinstance(outcome, _Failure) and outcome.is_temporary for outcome in outcomes):
             attempts.note_final_answer()
-        unsettled: list[tuple[_Item, _Failure]] = []
+        unsettled: dict[_Item, _Failure] = {}
         for item, outcome in zip(items, outcomes, strict=True):
             if isinstance(outcome, _Failure):
                 item.result, may_repeat = caller._note_failure(item.command, outcome)
                 if may_repeat:
-                    unsettled.append((item, outcome))
-            else:
-                caller._note_receipt(item.command)
-                item.result = item.prepared._result(outcome)
-        if not unsettled or not await attempts.go_on(unsettled[0][1]):
+                    unsettled[item] = outcome
+                continue
+            caller._note_receipt(item.command)
+            item.result = item.prepared._result(outcome)
+            if head.wait and item.command:
+                item.result = _unfinished(caller, item.command, outcome, item.result) or item.result
+        # Only what precedes an item in this part can block it now.
+        in_part: set[tuple[str, str]] = set()
+        items = _in_turn(caller, items, list(unsettled), in_part)
+        blocked |= in_part
+        if not items or not await attempts.go_on(unsettled[items[0]]):
+            blocked.update(item.entity for item in items)
             return []
-        items = [item for item, _ in unsettled]
 
 
 def _outcomes(results: Any, count: int) -> list[Any]:
@@ -1223,7 +1445,7 @@ def _outcomes(results: Any, count: int) -> list[Any]:
     return [
         result["body"] | {"replayed": result.get("replayed", False)}
         if result["status"] in (200, 202)
-        else _Failure(result["status"], result["body"]["error"])
+        else _Failure(result["status"], result["body"]["error"], retry_after=str(result.get("retryAfter", "")))
         for result in results
     ]
 
@@ -1249,10 +1471,18 @@ def _take_part(waiting: collections.deque[_Item], count_max: int, bytes_max: int
 NO_KEY = "\0no key"
 
 
-def _receipt(answer: Any) -> Receipt[Any]:
-    receipt = answer["receipt"]
+def _receipt(answer: Any, limits: Any = None) -> Receipt[Any]:
+    reply, receipt = answer["reply"], answer["receipt"]
     place = receipt["shard"], receipt["index"], receipt["term"], receipt["revision"]
-    return Receipt(answer["reply"], *place, answer.get("replayed", False), answer.get("unfinished"))
+    window = (_remaining(limits, reply) if limits else None), answer.get("expiresIn")
+    return Receipt(reply, *place, answer.get("replayed", False), answer.get("unfinished"), *window)
+
+
+def _limits(kind: str, body: Any) -> dict[str, Any] | None:
+    """A copy of the amount and the limits, if the command to a built-in kind has any."""
+    if kind in ("counter", "ledger") and isinstance(body, dict) and ("max" in body or "min" in body):
+        return {name: body.get(name) for name in ("by", "min", "max")}
+    return None
 
 
 def _new_command(kind: str, id: str, key: str | None) -> _Command:
@@ -1267,6 +1497,11 @@ def _new_command(kind: str, id: str, key: str | None) -> _Command:
 
 def _reply(answer: Any) -> Any:
     return answer["reply"]
+
+
+def _balance(answer: Any) -> Any:
+    reply = answer["reply"]
+    return reply["balance"] if isinstance(reply, dict) else reply
 
 
 @dataclass(frozen=True)
@@ -1303,41 +1538,36 @@ class _EntityRequests:
         return Snapshot(answer["state"], answer["revision"])
 
     async def send(
-        self,
-        name: str,
-        body: Any,
-        command: _Command,
-        if_revision: int | None,
-        wait: int | None,
-        is_urgent: bool = False,
+        self, name: str, body: Any, command: _Command, if_revision: int | None, wait: int | None
     ) -> Receipt[Any]:
-        _require_optional("wait", wait)
+        wait = _wait_seconds(wait, _has_transfers(self.kind, body))
         fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
-        request = _Request(
-            "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
-        )
+        limits = _limits(self.kind, body)
+        request = _Request("POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait)
         await _require_remembered(self._caller, command, [self.id])
-        return _receipt(await self._caller._perform(request, command))
+        answer = await self._caller._perform(request, command)
+        receipt = _receipt(answer, limits)
+        if wait and (error := _unfinished(self._caller, command, answer, receipt)):
+            raise error
+        return receipt
 
     async def ask(self, name: str, body: Any, is_local: bool) -> Any:
+        return _reply(await self.answer(name, body, is_local))
+
+    async def answer(self, name: str, body: Any, is_local: bool) -> Any:
         path = f"{self._path}/{name}" + ("?consistency=local" if is_local else "")
         content = _encoded({} if body is None else body)
-        request = _Request("POST", path, "reply", content, is_quick=True, is_local=is_local)
-        return _reply(await self._caller._perform(request))
+        return await self._caller._perform(_Request("POST", path, "reply", content, is_quick=True, is_local=is_local))
 
-    async def seconds_until_expiry(self) -> float | None:
-        """A node measures them, because the caller's clock may differ from the shard's."""
+    async def ttl(self, name: str) -> int | None:
+        """The seconds until this timer is due. A node measures them, as the caller's clock may differ from its own."""
         path = f"/v1/timers/{self.kind}/{quote(self.id, safe='')}"
         for timer in (await self._caller._perform(_Request("GET", path, "timers", is_quick=True)))["timers"]:
-            if timer.get("name") == "expiry":
-                return int(timer["dueInMilliseconds"]) / 1000
+            if timer.get("name") == name:
+                return math.ceil(int(timer["dueInMilliseconds"]) / 1000)
         return None
-
-    async def ttl(self) -> int | None:
-        seconds = await self.seconds_until_expiry()
-        return None if seconds is None else math.ceil(seconds)
 
     async def erase(self, command: _Command) -> Erased:
         request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
@@ -1379,11 +1609,16 @@ class _Preparer:
         options = {"key": sent_key, "ifRevision": if_revision}
         request = {**self._target, "command": name, "payload": {} if body is None else body}
         request |= {option: value for option, value in options.items() if value is not None}
-        return Prepared(command.key, _encoded(request), _receipt, command)
+        limits = _limits(command.kind, body)
+        result = functools.partial(_receipt, limits=limits) if limits else _receipt
+        return Prepared(command.key, _encoded(request), result, command, _has_transfers(command.kind, body))
 
-    def _ask(self, name: str, body: Any) -> Prepared[Any]:
+    def _ask(self, name: str, body: Any, result: Callable[[Any], Any] = _reply) -> Prepared[Any]:
         request = {**self._target, "query": name, "payload": {} if body is None else body}
-        return Prepared(None, _encoded(request), _reply)
+        return Prepared(None, _encoded(request), result)
+
+    def _get(self) -> Prepared[int]:
+        return self._ask("balance", None, _balance)
 
 
 def _list_page(kind: str, choices: dict[str, Any], limit: int | None) -> _Page | None:
@@ -1408,70 +1643,53 @@ _ATOMIC_COUNT_MAX = 100
 
 
 class _AtomicRequest(Generic[_Result]):
-    def __init__(
-        self,
-        caller: _Caller,
-        kind: str,
-        parts: list[Any],
-        results: list[Callable[[Any], _Result]],
-        key: str,
-        settlement_key: str | None = None,
-    ) -> None:
-        """`results`: for each part, what turns its document into its result."""
-        _require("the number of atomic requests", len(parts), 1, _ATOMIC_COUNT_MAX)
+    def __init__(self, caller: _Caller, prepared: Iterable[Prepared[_Result]], key: str | None) -> None:
         self._caller = caller
-        self._results = results
-        self._settlement_key = settlement_key
-        # After `send`: what the node has found under the settlement's key.
-        self.payment: dict[str, str] | None = None
+        self._requests = requests = list(prepared)
+        _require("the number of atomic requests", len(requests), 1, _ATOMIC_COUNT_MAX)
+        if not all(isinstance(each, Prepared) for each in requests):
+            raise TypeError("atomic() takes the results of `prepare`; a command without it is sent by itself")
+        commands = [each._command for each in requests if each._command]
+        if any(each.has_own_key for each in commands):
+            raise ValueError("one key covers a whole atomic request: pass it to atomic(), and not to a command")
+        parts = json.loads(b"[" + b",".join(each._text for each in requests) + b"]")
+        kind, *others = sorted({part.pop("kind") for part in parts})
+        if others:
+            raise ValueError(f"an atomic request is for one kind, not for {' and '.join([kind, *others])}")
+        for part in parts:
+            part.pop("key", None)
         self._content = _encoded({"kind": kind, "commands": parts})
+        self._changed = [part["id"] for part in parts if "command" in part]
         # The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
         id = min(part["id"] for part in parts)
-        self._changed = [part["id"] for part in parts if "command" in part]
-        self.command = _new_command(kind, id, key) if self._changed else None
+        # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
+        sent_key = _combined_key([each.key for each in commands if each.key]) if key is None else key
+        self.command = _new_command(kind, id, sent_key) if commands else None
+        if self.command and key is None:
+            self.command.is_handed_over = any(each.is_handed_over for each in commands)
+            for each in commands:
+                each.is_handed_over = True
 
-    async def send(self, wait: int | None = None, is_urgent: bool = False, deadline: float = math.inf) -> list[_Result]:
-        _require_optional("wait", wait)
+    async def send(self, wait: int | None) -> list[_Result]:
+        wait = _wait_seconds(wait, any(each._has_transfers for each in self._requests))
         fields = _key_field(self.command) if self.command else {}
-        if self._settlement_key:
-            fields = {**fields, "Settlement-Key": self._settlement_key}
         path = f"/v1/atomic{_search({'wait': wait})}"
-        request = _Request(
-            "POST", path, "results", self._content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
-        )
+        request = _Request("POST", path, "results", self._content, fields, wait=wait or 0, is_quick=not wait)
         if self.command:
             await _require_remembered(self._caller, self.command, self._changed)
-        document = await self._caller._perform(request, self.command, deadline)
-        self.payment = document.get("payment")
-        replayed: dict[str, Any] = {"replayed": document.get("replayed", False)}
-        return [convert(each | replayed) for convert, each in zip(self._results, document["results"], strict=True)]
+        answers = _parts(await self._caller._perform(request, self.command))
+        results = [each._result(answer) for each, answer in zip(self._requests, answers, strict=True)]
+        if wait and self.command:
+            errors = [_unfinished(self._caller, self.command, *each) for each in zip(answers, results, strict=True)]
+            # An error is final only if nothing is pending.
+            if error := min(filter(None, errors), key=lambda each: isinstance(each, Undelivered), default=None):
+                raise error
+        return results
 
 
-def _atomic_request(caller: _Caller, prepared: Iterable[Prepared[_Result]], key: str | None) -> _AtomicRequest[_Result]:
-    requests = list(prepared)
-    _require("the number of atomic requests", len(requests), 1, _ATOMIC_COUNT_MAX)
-    if not all(isinstance(each, Prepared) for each in requests):
-        raise TypeError("atomic() takes the results of `prepare`; a command without it is sent by itself")
-    if any(each._command and each._command.has_own_key for each in requests):
-        raise ValueError("one key covers a whole atomic request: pass it to atomic(), and not to a command")
-    parts = json.loads(b"[" + b",".join(each._text for each in requests) + b"]")
-    kinds = {part.pop("kind") for part in parts}
-    if len(kinds) > 1:
-        raise ValueError(f"an atomic request is for one kind, not for {' and '.join(sorted(kinds))}")
-    for part in parts:
-        part.pop("key", None)
-    results = [each._result for each in requests]
-    if key is not None:
-        return _AtomicRequest(caller, kinds.pop(), parts, results, key)
-    # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
-    key = _combined_key([each.key for each in requests if each.key])
-    request = _AtomicRequest(caller, kinds.pop(), parts, results, key)
-    commands = [each._command for each in requests if each._command]
-    if request.command:
-        request.command.is_handed_over = any(each.is_handed_over for each in commands)
-    for each in commands:
-        each.is_handed_over = True
-    return request
+def _parts(document: Any) -> list[Any]:
+    """The result of each command of an atomic request, or that of a single command."""
+    return [each | {"replayed": document.get("replayed", False)} for each in document.get("results", [document])]
 
 
 # Reads a kind's events, in pages or as a stream.
@@ -1683,6 +1901,8 @@ def _is_ready(connection: socket.socket, is_writing: bool, seconds: float) -> bo
 
 def _http_connection(attempt: _Attempt, context: ssl.SSLContext | None, seconds: float) -> http.client.HTTPConnection:
     parts = urlsplit(attempt.node.url)
+    if context and ssl.SSLContext.__module__.startswith("gevent") and not isinstance(context, ssl.SSLContext):
+        raise TypeError("gevent cannot use an SSL context from before its patch: pass your CA's file as `ca` instead")
     connection = (
         http.client.HTTPSConnection(parts.netloc, timeout=seconds, context=context)
         if parts.scheme == "https"
@@ -1843,7 +2063,8 @@ class _Resources:
     """What a client has in one process."""
 
     def __init__(self, caller: _Caller) -> None:
-        self.pools = {node.url: _Pool(node.url, caller._context) for node in caller._nodes}
+        self.context = caller._tls_context()
+        self.pools = {node.url: _Pool(node.url, self.context) for node in caller._nodes}
         self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
         # The settlements and releases that callers are sending, with each caller's thread.
         self.endings: dict[threading.Event, int] = {}
@@ -1873,12 +2094,11 @@ class Cluster(_Caller):
     def __exit__(self, *_: object) -> None:
         self._close()
 
-    def __getstate__(self) -> dict[str, Any]:
-        """A copy has no connections."""
-        return vars(self) | {"_by_process": {}}
-
     def _close(self) -> None:
-        """Waits for settlements and releases, and closes the connections. A later call opens new ones."""
+        """Waits for settlements and releases, and closes the connections. A later call opens new ones.
+
+        Raises `OutcomeUnknown` if some settlements still have no response after one timeout.
+        """
         for has_ended, caller in self._own.endings.copy().items():
             # A signal handler would wait for the call that it has interrupted.
             if caller != threading.get_ident():
@@ -1886,8 +2106,11 @@ class Cluster(_Caller):
         for thread in list(self._own.threads):
             if thread.is_alive():
                 thread.join()
-        for pool in self._own.pools.values():
-            pool.close()
+        try:
+            self._resender.finish(self._timeout)
+        finally:
+            for pool in self._own.pools.values():
+                pool.close()
 
     @property
     def _own(self) -> _Resources:
@@ -1935,11 +2158,14 @@ class Cluster(_Caller):
     async def _exchange(self, attempt: _Attempt) -> _Answer:
         is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or http.client.HTTPConnection.debuglevel > 0
         if is_hooked and _is_http_replaced():
-            return _exchange_unwatched(attempt, self._context)
+            return _exchange_unwatched(attempt, self._own.context)
         message = None if is_hooked else _message(attempt)
         pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)
+            if failure := attempt.late_connection():
+                pool.keep(connection)
+                raise failure
             try:
                 answer, is_reusable = connection.ask_directly(attempt, message) if message else connection.ask(attempt)
             except builtins.BaseException:
@@ -1997,17 +2223,24 @@ class Cluster(_Caller):
         The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
         single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
         """
-        return tuple(_result_of(_atomic_request(self, requests, key).send(wait)))
+        return tuple(_result_of(_AtomicRequest(self, requests, key).send(wait)))
 
-    def _batch(
-        self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
-    ) -> list[_Result | HoldfastError]:
-        """Sends any number of requests in parts, and returns the result or error of each, in their order.
+    def _batch(self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None) -> list[_Result | Refused]:
+        """Sends any number of requests in parts, and returns the result or refusal of each, in their order.
 
-        A batch is not atomic.
+        After any other error, it raises `IncompleteBatch`, which has all results. A batch is not atomic.
         `wait`: each part waits up to so many seconds for the end of its commands' messages and effects.
         """
-        return _result_of(_perform_batch(self, requests, wait=wait))
+        return _result_of(_complete_batch(self, requests, wait))
+
+
+def _blocking_copy(caller: _Caller) -> Cluster:
+    """A client with the same nodes and settings, for a thread that may outlive an event loop."""
+    if isinstance(caller, Cluster):
+        return caller
+    copy = Cluster.__new__(Cluster)
+    vars(copy).update(vars(caller), _by_process=vars(caller).setdefault("_by_process", {}))
+    return copy
 
 
 # The calls that the blocking client has for every kind.
@@ -2044,8 +2277,8 @@ class Entity(Generic[_State]):
     def _events(self, after: int) -> Iterator[Any]:
         return self._cluster._items(self._requests.events(after))
 
-    def _ttl(self) -> int | None:
-        return _result_of(self._requests.ttl())
+    def _ttl(self, timer: str) -> int | None:
+        return _result_of(self._requests.ttl(timer))
 
     def _erase(self, key: str | None) -> Erased:
         return _result_of(self._requests.erase(self._requests.command(key)))

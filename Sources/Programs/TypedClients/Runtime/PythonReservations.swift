@@ -89,52 +89,21 @@ def _storable_note(note: object) -> str | None:
     return content[:_NOTE_BYTES_MAX].decode(errors="ignore")
 
 
-# Finds an earlier settlement in a ledger's history.
-
-_EVENTS_PER_PAGE = 256
-
-
-async def _read_ledger(caller: _Caller, id: str, path: str, name: str) -> Any:
-    request = _Request("GET", f"/v1/entities/ledger/{quote(id, safe='')}{path}", name, is_urgent=True)
-    return (await caller._perform(request))[name]
-
-
-async def _find_settlement(caller: _Caller, id: str, matches: Callable[[Any], bool]) -> LedgerSettled | None:
-    """Searches backwards, because a stored key belongs to a late event."""
-    end = await _read_ledger(caller, id, "", "revision")
-    count = _EVENTS_PER_PAGE
-    while count := min(count, end):
-        try:
-            events = await _read_ledger(caller, id, f"/events?after={end - count}&limit={count}", "events")
-        except HoldfastError as error:
-            if error.status != 410:
-                raise
-            events = []
-        # The page begins in trimmed history, or was too large for one response.
-        if not events or events[-1]["revision"] < end:
-            count //= 2
-            continue
-        for event in reversed(events):
-            if event["type"] == "settled" and matches(event):
-                settled: LedgerSettled = event["data"]
-                return settled
-        end -= count
-    return None
-
-
-# Finds out what other attempts of a paid call have done.
+# Lets all attempts of a paid call share one payment.
 #
-# A settlement goes to the call's first ledger, which stores the key and forwards the other charges. Attempts may list
-# the same ledgers in different orders, and different calls may share a key and some of their ledgers.
-#
-# A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
-# digest of the key and the ledgers. FIRST is the position of the ledger that will store the key, or `all` for an atomic
-# reservation. SHAPE is a digest of the ledgers and their signs. Names that release 0.6 has stored end after RANDOM.
-# A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
+# Each ledger of the call stores the settlement under the call's key. A hold is named
+# `attempt~CALL~RANDOM.ESTIMATES.SHAPE`, and settling it releases the other holds with that CALL. CALL is a digest of the
+# key and the ledgers, SHAPE one of the ledgers and their signs, and ESTIMATES one of the amounts. The ledger stores the
+# last two with the key, and the node compares them with those of a later attempt.
 
-_KEY_IS_USED = ("accepted", "request-id-conflict", "erased")
 _FNV_PRIME = 2**88 + 0x13B
 _FNV_MASK = 2**128 - 1
+# Why a key cannot pay. The call may be the same as the earlier one, so none of these advises another key.
+_CONFLICTS = {
+    "other-call": "has already paid for a call with other ledgers or estimates. If this is its retry, it is paid",
+    "refused": "is used up by a refused command. See the statements of the call's ledgers for whether it is paid",
+    "erased": "was used before an erasure. See your own records for whether the call is paid",
+}
 
 
 def _digest(text: str) -> str:
@@ -145,243 +114,86 @@ def _digest(text: str) -> str:
     return f"{value:032x}"
 
 
-def _has_tag(id: str) -> bool:
-    return ":@" in f":{id}"
+def _hold_name(key: str | None, attempt: str, amounts: dict[str, int]) -> str:
+    if key is None:
+        return f"attempt~{attempt}~0"
+    # Every attempt computes the same order, in every language.
+    ledgers = sorted((_digest(id), amount) for id, amount in amounts.items())
+    call = _digest(" ".join([key, *(ledger for ledger, _ in ledgers)]))
+    estimates = _digest(" ".join(str(amount) for _, amount in ledgers))
+    shape = _digest("".join(("-" if amount < 0 else "+") + ledger for ledger, amount in ledgers))
+    return f"attempt~{call}~{attempt}.{estimates[16:]}.{shape[16:]}"
 
 
-async def _is_tagged(caller: _Caller, id: str) -> bool:
-    """Only an atomic request reveals whether the cluster treats an `@` as a tag."""
-    if not _has_tag(id):
+async def _is_paid(caller: _Caller, key: str | None, ids: list[str], payment: dict[str, Any] | None) -> bool:
+    """Follows the node's decision in `payment`. Raises if the key can neither pay, nor has paid for this call."""
+    if key is None:
         return False
-    query = Prepared(None, _encoded({"kind": "ledger", "id": id, "query": "balance"}), lambda _: None)
-    try:
-        await _atomic_request(caller, [query], None).send(is_urgent=True)
-    except NotCommitted:
-        raise
-    except HoldfastError:
-        return False
-    return True
+    payment = payment or await _looked_up_payment(caller, key, ids)
+    if reason := _CONFLICTS.get(payment["outcome"]):
+        message = f"on the ledger {payment['id']!r}, the key {key!r} {reason}. Nothing more was charged"
+        raise HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": payment["id"]})
+    return bool(payment["outcome"] == "paid")
 
 
-def _key_without_history(key: str, id: str) -> HoldfastError:
-    message = (
-        f"the key {key!r} was used on the ledger {id!r}, whose history no longer shows for which call. Nothing more"
-        " was charged. Check your own records, and use a new key if this call has not been paid"
-    )
-    return HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": id})
+async def _looked_up_payment(caller: _Caller, key: str, ids: list[str]) -> dict[str, Any]:
+    """For when the node has not decided, as when the stored reply does not describe its call."""
+    results = await _look_up(caller, [("ledger", id, f"settle:{key}") for id in ids])
+    outcomes = [each.code if isinstance(each, HoldfastError) else each for each in results]
+    if "accepted" in outcomes:
+        return {"outcome": "paid"}
+    for each in results:
+        if isinstance(each, HoldfastError) and each.code != "erased":
+            raise each
+    found = next((outcome for outcome in ("erased", "refused") if outcome in outcomes), None)
+    return {"outcome": found, "id": ids[outcomes.index(found)]} if found else {"outcome": "unpaid"}
 
 
-def _key_used_up(key: str, id: str) -> HoldfastError:
-    message = f"a refused settlement has used up the key {key!r}, so the call is not paid: use a new key"
-    if _has_tag(id):
-        # A lookup cannot tell a fence from a refused settlement.
-        message = (
-            f"the key {key!r} was used up on the ledger {id!r}, by a reservation with another first ledger or by a"
-            " refused settlement. Nothing more was charged. To retry that call, use its original ledgers, order and"
-            " options; for a different call, use a new key"
-        )
-    return HoldfastError(409, {"code": "request-id-conflict", "message": message})
+# Reserves on ledgers, and settles or releases. Several ledgers change together, in one atomic request.
 
-
-def _key_paid_another_call(key: str, id: str) -> HoldfastError:
-    message = (
-        f"the key {key!r} has already paid on the ledger {id!r}, for a call with other ledgers or signs. Nothing more"
-        " was charged. To retry that call, use its original ledgers; for a different call, use a new key"
-    )
-    return HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": id})
-
-
-def _is_negative(amount: object) -> bool:
-    """Accepts any value, because it is the node that rejects an invalid estimate."""
-    return str(amount).startswith("-")
-
-
-def _first_and_shape(hold: str) -> tuple[str, str]:
-    """Both are empty if an older client has named the hold."""
-    parts = hold.split(".")
-    return (parts[1], parts[2]) if len(parts) == 3 and hold.startswith("attempt~") else ("", "")
-
-
-class _Payment:
-    """The payment for one call, which all of its attempts share."""
-
-    def __init__(self, caller: _Caller, key: str, estimates: dict[str, int]) -> None:
-        self._caller = caller
-        self._key = key
-        self._estimates = estimates
-        digests = {id: _digest(id) for id in estimates}
-        # Every attempt computes the same order, in every language.
-        self.ledgers = sorted(digests, key=digests.__getitem__)
-        self._group = f"attempt~{_digest(' '.join([key, *sorted(digests.values())]))}"
-        self._shape = _digest(
-            "".join(("-" if _is_negative(estimates[id]) else "+") + digests[id] for id in self.ledgers)
-        )[16:]
-        self._used_by_other_calls: set[str] = set()
-        self._chosen_by_other_calls: set[str] = set()
-        self._has_met_other_signs = False
-        # The first ledger of each open attempt, by its hold, in the order in which they were seen.
-        self._open_attempts: dict[str, str] = {}
-
-    @property
-    def prefix(self) -> str:
-        """A hold that does not begin with it must be replaced, because another call's settlement would release it."""
-        return f"{self._group}-{self._shape}~" if self._has_met_other_signs else f"{self._group}~"
-
-    def hold_name(self, attempt: str, first: str | None) -> str:
-        return f"{self.prefix}{attempt}.{'all' if first is None else self.ledgers.index(first)}.{self._shape}"
-
-    def default_first_ledger(self) -> str:
-        """Avoids the first ledgers of other calls, where this one would count as a duplicate."""
-        return min(self.ledgers, key=(self._used_by_other_calls | self._chosen_by_other_calls).__contains__)
-
-    async def first_ledgers_in_use(self, replies: dict[str, Any]) -> list[str]:
-        """The ledgers on which open attempts will settle. `replies` are from this attempt's reservation, by ledger.
-
-        Each attempt reserves on all ledgers before it looks, so at least one of any two sees the other.
-        The oldest attempt comes first. It may have begun its work, and then cannot follow the others.
-        """
-        if len(self.ledgers) == 1:
-            return []
-        held_by_others = {id: replies[id]["held"] / abs(int(by)) - 1 for id, by in self._estimates.items()}
-        # Any ledger would do, and this one probably has the shortest list.
-        quietest = min(held_by_others, key=held_by_others.__getitem__)
-        by_position = {str(position): id for position, id in enumerate(self.ledgers)}
-        holds = {each["hold"]: each for each in await self._attempts_on(quietest)}
-        self._open_attempts = {hold: first for hold, first in self._open_attempts.items() if hold in holds}
-        for each in sorted(holds.values(), key=operator.itemgetter("until")):
-            is_same = self._compare(quietest, each["hold"], each["by"])
-            first = by_position.get(_first_and_shape(each["hold"])[0])
-            if first and is_same:
-                self._open_attempts[each["hold"]] = first
-            elif first:
-                self._chosen_by_other_calls.add(first)
-        return list(self._open_attempts.values())
-
-    def attempts_elsewhere(self, first: str) -> dict[str, str]:
-        """The open attempts that were last seen with another first ledger: that ledger, by their holds."""
-        return {hold: ledger for hold, ledger in self._open_attempts.items() if ledger != first}
-
-    async def _attempts_on(self, id: str) -> list[Any]:
-        """Includes expired holds, because their attempts can still settle."""
-        page = await _read_ledger(self._caller, id, f"/attempts?prefix={self._group}", "reply")
-        return list(page["holds"])
-
-    async def is_made(self, first: str) -> bool:
-        """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
-        results = await _look_up(self._caller, [("ledger", id, f"settle:{self._key}") for id in self._estimates])
-        codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
-        outcomes = dict(zip(self._estimates, codes, strict=True))
-        # On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.
-        is_in_doubt = outcomes[first] == "erased" and await _is_tagged(self._caller, first)
-        if outcomes[first] in _KEY_IS_USED and not is_in_doubt:
-            return True
-        for id, outcome in outcomes.items():
-            if outcome in _KEY_IS_USED and id not in self._used_by_other_calls:
-                if await self.is_made_on(id):
-                    return True
-                self._used_by_other_calls.add(id)
-        if outcomes[first] == "refused" or is_in_doubt:
-            raise _key_used_up(self._key, first)
-        for each in results:
-            if isinstance(each, HoldfastError) and each.code not in _KEY_IS_USED:
-                raise each
-        return False
-
-    def _compare(self, id: str, hold: str, estimate: int) -> bool:
-        """Whether a hold on this ledger has this call's shape. Remembers if it shares the group with other signs."""
-        _, shape = _first_and_shape(hold)
-        is_same = shape == self._shape if shape else _is_negative(estimate) == _is_negative(self._estimates[id])
-        self._has_met_other_signs |= not is_same and hold.startswith(f"{self._group}~")
-        return is_same
-
-    def is_same_call(self, id: str, settled: LedgerSettled) -> bool:
-        hold = settled["hold"]
-        ids = {id, *(change["id"] for change in settled.get("also") or [] if change.get("hold") == hold)}
-        may_be_same = bool(_first_and_shape(hold)[1]) or ids == set(self._estimates)
-        return may_be_same and self._compare(id, hold, settled["estimate"])
-
-    async def settlement_on(self, id: str) -> LedgerSettled | None:
-        key = f"settle:{self._key}"
-        return await _find_settlement(self._caller, id, lambda event: event.get("requestID") == key)
-
-    async def is_made_on(self, id: str) -> bool:
-        """Whether it is this call that has used the key on that ledger."""
-        if settled := await self.settlement_on(id):
-            is_same = self.is_same_call(id, settled)
-            if not is_same and _first_and_shape(settled["hold"])[0] == "all":
-                raise _key_paid_another_call(self._key, id)
-            return is_same
-
-        def is_forwarded(event: Any) -> bool:
-            return bool(event["data"].get("from") == id and event["data"]["hold"].startswith(self._group))
-
-        # The event was trimmed or erased, but each other ledger of the call has recorded its own part.
-        for other in self._estimates:
-            if other != id and (settled := await _find_settlement(self._caller, other, is_forwarded)):
-                return self._compare(other, settled["hold"], settled["estimate"])
-        raise _key_without_history(self._key, id)
-
-
-# Keeps an atomic attempt from charging a ledger that a non-atomic attempt charges under the same key.
-#
-# A forwarded charge stores no key. So before it settles, a non-atomic attempt uses up the key on its other tagged
-# ledgers, with a command that is always refused. The ledger then admits either that fence or an atomic settlement.
-
-
-async def _ledgers_to_fence(caller: _Caller, ids: list[str]) -> list[str]:
-    tagged = [id for id in ids if _has_tag(id)]
-    return tagged if len(ids) > 1 and tagged and await _is_tagged(caller, tagged[0]) else []
-
-
-async def _fence(caller: _Caller, ids: list[str], key: str, payment: _Payment) -> None:
-    """Raises the error that the settlement would get if these ledgers were its first."""
-    ledgers = [_Preparer(_EntityRequests(caller, "ledger", id)) for id in ids]
-    requests = [ledger._send("release", {"hold": "attempt~fence"}, key, None) for ledger in ledgers]
-    for id, result in zip(ids, await _perform_batch(caller, requests, is_urgent=True), strict=True):
-        if isinstance(result, Refused) or not isinstance(result, HoldfastError):
-            continue
-        if result.code not in _KEY_IS_USED:
-            raise result
-        # The key of a different call serves as a fence too, once it has committed.
-        [outcome] = await _look_up(caller, [("ledger", id, key)])
-        if isinstance(outcome, HoldfastError) and outcome.code not in _KEY_IS_USED:
-            raise outcome
-        if outcome == "unused" or (outcome != "refused" and await payment.is_made_on(id)):
-            raise result
-
-
-# Reserves on several ledgers, and settles or releases.
-
-# As many as one batch and one `also` take.
-_LEDGERS_MAX = 1_000
 _RELEASE_IN_DEFAULT = 300
-_RELEASE_IN_MAX = 366 * 86_400
-# The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
-_DELIVERY_SECONDS = 60
-# How many refusing ledgers a client remembers.
-_REFUSING_MAX = 10_000
-# How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
+# How long after a hold has run out a ledger still accepts its settlement.
+_LATE_SECONDS = 86_400
+# How often holds are renewed before the client gives that up.
 _RENEWALS_MAX = 3
-_REORDERINGS_MAX = 8
 _RAN_OUT = "reserving repeatedly took longer than release_in, so the work was not started: retry, or raise release_in"
-_ORDERS_DIFFER = "concurrent attempts have not agreed on the first ledger, so the work was not started: retry"
-_OTHER_ATTEMPT_FAILED = "another attempt was settling under this key, but has not paid: call settle() again"
+_NO_COST = (
+    "no cost was set, so nothing was charged: set hold.cost. For work that outlives a block, as a stream does, use"
+    " open_reservation() and settle()"
+)
+_RESENT = "the settlement has no response yet. The client keeps sending it, and settle() waits for it again"
+_MAY_BE_CHARGED = "an earlier attempt to settle may have been charged: see the ledger's statement"
 
 _ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
 
 
 class LedgerEstimate(TypedDict):
-    """What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`."""
+    """What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`.
+
+    A quota renews with `per` or `expiresIn`.
+    """
 
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
+    per: NotRequired[_Period | None]
+    expiresIn: NotRequired[_Seconds | None]
+
+
+@dataclass(frozen=True)
+class LedgerStanding:
+    """A ledger's limit after the reservation, or after its settlement."""
+
+    # What the limit still allows; None without one.
+    remaining: int | None = None
+    # The seconds until the window ends, rounded up; None if none is running.
+    expires_in: int | None = None
 
 
 class LedgerReservation:
     """The holds of one paid call, for one thread at a time. Each client's subclass has `settle` and `release`."""
 
-    # So that a misspelt `cost` is an error, and does not charge the estimate.
+    # So that a misspelt `cost` or `note` is an error.
     __slots__ = (
         "_also",
         "_caller",
@@ -393,12 +205,14 @@ class LedgerReservation:
         "_is_copied",
         "_is_strict",
         "_key",
+        "_late_at",
         "_may_be_held",
         "_note",
         "_release_in",
         "_settlement",
+        "_settling_since",
+        "_standings",
         "_state",
-        "_to_fence",
         "_wait",
         "name",
         "receipt",
@@ -409,17 +223,25 @@ class LedgerReservation:
         caller: _Caller,
         estimates: dict[str, LedgerEstimate],
         key: str | None,
-        release_in: int | None,
+        release_in: _Seconds | None,
         note: str | None,
         wait: int,
-        strict: bool = False,
+        strict: bool,
+        atomic: bool,
     ) -> None:
-        _require("the number of ledgers", len(estimates), 1, _LEDGERS_MAX)
-        if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
-            raise ValueError(f"an estimate has only by, min and max, not {', '.join(sorted(unknown))}")
+        if not atomic:
+            raise ValueError("every reservation is atomic: give the ledgers one tag, or nest one block for each")
+        _require("the number of ledgers", len(estimates), 1, _ATOMIC_COUNT_MAX)
+        if unknown := {name for each in estimates.values() for name in each} - LedgerEstimate.__annotations__.keys():
+            raise ValueError(f"an estimate has only by, min, max, per and expiresIn, not {', '.join(sorted(unknown))}")
+        self._estimates: dict[str, dict[str, Any]] = {}
         for id, estimate in estimates.items():
-            _required(f"the estimate for {id!r}", estimate.get("by"))
-        wait = 10 if wait is None else wait
+            amount = _whole_number(_required(f"the estimate for {id!r}", estimate.get("by")))
+            if amount is None:
+                message = f"the estimate for {id!r} is a whole number, not {estimate['by']!r}; nothing was sent"
+                raise HoldfastError(400, {"code": "malformed", "message": message})
+            self._estimates[_id_text(id)] = {name: _seconds(each) for name, each in estimate.items()} | {"by": amount}
+        wait = 10 if wait is None else _seconds(wait)
         key = None if key is None else _id_text(key)
         # The node would refuse these only after the work is done.
         if wait not in range(61):
@@ -429,20 +251,24 @@ class LedgerReservation:
         # Once it is settled: the first ledger's receipt.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
-        self._estimates = {_id_text(id): estimate.copy() for id, estimate in estimates.items()}
         self._key = key
-        self._begin_attempt(self._first_ledger(), self._payment())
-        self._is_strict = strict
+        # New for each attempt, so that one that fails does not end the holds of another.
+        self._id = os.urandom(10).hex()
+        self.name = _hold_name(key, self._id, {id: each["by"] for id, each in self._estimates.items()})
+        self._is_strict = bool(strict)
         # Whether changes are refused.
         self._has_ended = False
-        self._release_in = release_in
+        self._release_in = _seconds(release_in)
         self._wait = int(wait)
         self._state: _ReservationState = "open"
         self._cost: int | dict[str, int] | None = None
         self._note = note
         self._also: list[LedgerAlso] = _FreezableList()
         self._may_be_held: list[str] = []
-        self._to_fence: list[str] = []
+        self._standings = dict.fromkeys(self._estimates, LedgerStanding())
+        # In seconds since 1970, because another process may end the reservation.
+        self._late_at = math.inf
+        self._settling_since = math.inf
         self._settlement: dict[str, Any] = {}
         self._failure: Exception | None = None
         self._is_copied = False
@@ -457,6 +283,9 @@ class LedgerReservation:
         if not getattr(self, "_is_copied", True) and self._state == "open" and self._may_be_held:
             self._warn("it was dropped without settle() or release()")
 
+    def __getitem__(self, id: str) -> LedgerStanding:
+        return self._standings[_id_text(id)]
+
     @property
     def state(self) -> _ReservationState:
         """Only `settled` has charged something. `duplicate` means that another reservation has paid for the key."""
@@ -464,7 +293,7 @@ class LedgerReservation:
 
     @property
     def cost(self) -> int | dict[str, int] | None:
-        """The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate."""
+        """The real amount, without a sign: one for all ledgers, or one for each by its id."""
         return self._cost
 
     @cost.setter
@@ -507,6 +336,12 @@ class LedgerReservation:
         """What each ledger is charged, with the sign of its estimate."""
         amounts = {id: estimate["by"] for id, estimate in self._estimates.items()}
         costs = cost if isinstance(cost, dict) else dict.fromkeys(amounts, cost)
+        if missing := amounts.keys() - map(_id_text, costs):
+            raise ValueError(f"the costs must name every ledger, and lack {', '.join(map(repr, sorted(missing)))}")
+        has_window = any(each.get("per") or each.get("expiresIn") for each in self._estimates.values())
+        # A number of tokens must not be charged as a number of calls.
+        if cost and costs is not cost and has_window and len(set(map(abs, amounts.values()))) > 1:
+            raise ValueError("the estimates of these limits differ, so give each ledger its cost in a dictionary")
         for id, given in zip(map(_id_text, costs), costs.values(), strict=True):
             if id not in amounts:
                 raise ValueError(f"nothing is reserved on {id!r}")
@@ -533,24 +368,21 @@ class LedgerReservation:
             return
         self._end()
         try:
-            amounts = self._amounts({} if self._cost is None else self._cost)
-            also = [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
-            shared = {
-                "hold": self.name,
-                "note": _storable_note(self._note),
-                **({"strict": True} if self._is_strict else {}),
+            if self._cost is None:
+                raise ValueError(_NO_COST)
+            shared = {"hold": self.name, "note": _storable_note(self._note), "strict": self._is_strict or None}
+            bodies: dict[str, dict[str, Any]] = {
+                id: {**shared, "by": by} for id, by in self._amounts(self._cost).items()
             }
+            also = [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
+            next(iter(bodies.values()))["also"] = also or None
             # A copy, as each repetition must send the same bytes.
-            self._settlement = json.loads(_encoded(self._new_settlement(amounts, shared, also)))
+            self._settlement = json.loads(_encoded(bodies))
         except (TypeError, ValueError) as error:
             self._fail(error)
         else:
             self._state = "settling"
-
-    def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:
-        (_, by), *others = amounts.items()
-        forwarded = [{"id": id, "by": amount, "hold": self.name} for id, amount in others]
-        return {**shared, "by": by, "also": forwarded + also}
+            self._settling_since = time.time()
 
     def _begin_releasing(self) -> None:
         if self._state in ("settling", "settled"):
@@ -578,9 +410,6 @@ class LedgerReservation:
 
     # Requests. `_reserve`, `_settle` and `_release` return their errors, as they may run without a caller.
 
-    def _prepared(self, id: str, command: str, body: dict[str, Any], key: str) -> Prepared[Receipt[Any]]:
-        return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
-
     def _step_key(self, step: str) -> str:
         """It has no time, so it is sent at any age. That is safe, because a hold ends only once."""
         return f"{_KEY_MARK}{step}:{self._id}"
@@ -588,211 +417,149 @@ class LedgerReservation:
     def _settlement_key(self) -> str:
         return f"settle:{self._key}" if self._key else self._step_key("settle")
 
-    def _payment(self) -> _Payment | None:
-        amounts = {id: estimate.get("by", 0) for id, estimate in self._estimates.items()}
-        return _Payment(self._caller, self._key, amounts) if self._key else None
+    def _request(self, command: str, bodies: dict[str, Any], key: str, wait: int | None = None) -> _Request:
+        """One ledger needs no tag, so it gets a plain command."""
+        (id, content), *others = bodies.items()
+        path, member = f"/v1/entities/ledger/{quote(id, safe='')}/{command}", "receipt"
+        if others:
+            parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
+            path, member, content = "/v1/atomic", "results", {"kind": "ledger", "commands": parts}
+        fields = {"Idempotency-Key": key} | ({"Settlement-Key": self._settlement_key()} if self._key else {})
+        path += _search({"wait": wait})
+        return _Request("POST", path, member, _encoded(content), fields, wait=wait or 0, is_quick=not wait)
 
-    def _first_ledger(self) -> str:
-        return next(iter(self._estimates))
+    async def _perform(self, caller: _Caller, request: _Request, deadline: float = math.inf) -> Any:
+        first = next(iter(self._estimates))
+        command = _Command("ledger", first, request.fields["Idempotency-Key"])
+        try:
+            document = await caller._perform(request, command, deadline)
+        except HoldfastError as error:
+            if isinstance(error, Refused):
+                error.details.setdefault("id", first)
+            if isinstance(error, OutcomeUnknown):
+                error.key = self._key or ""
+            raise
+        self._note_standings(_parts(document))
+        return document
 
-    def _begin_attempt(self, first: str, payment: _Payment | None) -> None:
-        self._estimates = {first: self._estimates[first], **self._estimates}
-        # New for each attempt, so that one that fails does not end the holds of another.
-        self._id = os.urandom(10).hex()
-        self.name = payment.hold_name(self._id, first) if payment else self._id
+    def _note_standings(self, answers: list[Any]) -> None:
+        for (id, estimate), answer in zip(self._estimates.items(), answers, strict=True):
+            if not isinstance(answer, HoldfastError):
+                self._standings[id] = LedgerStanding(_remaining(estimate, answer["reply"]), answer.get("expiresIn"))
+
+    def _preparer(self, id: str) -> _Preparer:
+        return _Preparer(_EntityRequests(self._caller, "ledger", id))
 
     async def _reserve(self) -> HoldfastError | None:
         try:
+            self._caller._resender.require_room()
             if not await self._hold_unless_paid():
                 self._state = "duplicate"
-                await self._release()
+                await self._release(self._caller)
+                queries = [self._preparer(id)._ask("balance", None, dict) for id in self._estimates]
+                self._note_standings(await _perform_batch(self._caller, queries))
         except HoldfastError as error:
             return error
         return None
 
     async def _hold_unless_paid(self) -> bool:
         """Returns True once all holds are known to be live, and False if the call is paid already."""
-        payment = self._payment()
-        if payment:
-            self._to_fence = await _ledgers_to_fence(self._caller, list(self._estimates))
-        renewals = reorderings = 0
-        while True:
-            first = self._first_ledger()
+        caller, ids = self._caller, list(self._estimates)
+        shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}
+        bodies = {id: estimate | shared for id, estimate in self._estimates.items()}
+        seconds = float(self._release_in or _RELEASE_IN_DEFAULT)
+        # Reserving again extends a live hold, and checks the limits for one that has expired.
+        for renewals in range(_RENEWALS_MAX + 1):
+            request = self._request("reserve", bodies, self._step_key(f"reserve-{renewals}"))
+            request.is_urgent = renewals > 0
             # A hold starts after its request is sent, so this needs no comparison with a node's clock.
-            live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
+            began = time.monotonic()
+            self._may_be_held = ids
             try:
-                replies = await self._reserve_on_all(self._step_key(f"reserve-{renewals}"))
+                document = await self._perform(caller, request)
             except HoldfastError as error:
-                if error.code not in ("refused", "keys-full"):
-                    raise
-                if payment and await payment.is_made(first):
+                if renewals == 0 and not isinstance(error, OutcomeUnknown):
+                    self._may_be_held = []
+                may_be_paid = error.code in ("refused", "keys-full")
+                if may_be_paid and await _is_paid(caller, self._key, ids, error.details.get("payment")):
                     return False
-                if payment and await self._change_group(payment):
-                    continue
                 raise
-            if payment:
-                orders_differ = any(id != first for id in await payment.first_ledgers_in_use(replies))
-                # The key is looked up last: a settlement that comes after that finds these holds, and ends them.
-                if await payment.is_made(first):
-                    return False
-                if orders_differ and reorderings < _REORDERINGS_MAX:
-                    reorderings += 1
-                    await self._follow_other_attempts(payment, replies)
-                    continue
-                if await self._change_group(payment):
-                    continue
-                # Two attempts that settle on different ledgers would both apply the changes in `also`.
-                if orders_differ and reorderings > _REORDERINGS_MAX:
-                    raise NotCommitted(0, {"code": "unavailable", "message": _ORDERS_DIFFER, "id": first})
-                if orders_differ:
-                    await self._end_attempts(payment.attempts_elsewhere(first))
-                    # Another attempt may have ended this one in the same way, so it renews its holds and looks again.
-                    reorderings += 1
-                    renewals += 1
-                    continue
-            if time.monotonic() < live_until:
+            if await _is_paid(caller, self._key, ids, document.get("payment")):
+                return False
+            self._late_at = time.time() + seconds + _LATE_SECONDS
+            if time.monotonic() < began + seconds:
                 return True
-            if renewals >= _RENEWALS_MAX:
-                raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT, "id": first})
-            # Reserving again extends a live hold, and checks the limits for one that has expired.
-            renewals += 1
+        raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
 
-    async def _change_group(self, payment: _Payment) -> bool:
-        """Begins a new attempt if this one shares its group with another call. That happens at most once."""
-        if self.name.startswith(payment.prefix):
-            return False
-        if error := await self._release():
-            raise error
-        self._begin_attempt(self._first_ledger(), payment)
-        return True
-
-    async def _follow_other_attempts(self, payment: _Payment, replies: dict[str, Any]) -> None:
-        """Overlapping attempts must settle on the same ledger, whose key then admits only one of them."""
-        if error := await self._release():
-            raise error
-        # The others may have withdrawn too. Then all of them choose the same ledger.
-        candidates = await payment.first_ledgers_in_use(replies) or [payment.default_first_ledger()]
-        self._begin_attempt(candidates[0], payment)
-
-    async def _end_attempts(self, attempts: dict[str, str]) -> None:
-        """Releases the holds of attempts that do not follow, as they may have died. They then cannot settle.
-
-        Each one's first ledger comes first, because the attempt must stay visible for as long as it can settle.
-        """
-        for hold, first in attempts.items():
-            for ids in ([first], [id for id in self._estimates if id != first]):
-                requests = [self._prepared(id, "release", {"hold": hold}, _new_key()) for id in ids]
-                for result in await _perform_batch(self._caller, requests, is_urgent=True):
-                    if isinstance(result, HoldfastError) and not isinstance(result, Refused):
-                        raise result
-
-    async def _is_paid(self, if_unknown: bool = False) -> bool:
-        payment = self._payment()
-        return await payment.is_made(self._first_ledger()) if payment else if_unknown
-
-    async def _reserve_on_all(self, key: str) -> dict[str, Any]:
-        """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
-        requests: dict[str, Prepared[Receipt[Any]]] = {}
-        note = _storable_note(self._note)
-        for id, estimate in self._estimates.items():
-            seconds = self._release_in
-            if self._is_strict and requests:
-                seconds = min((seconds or _RELEASE_IN_DEFAULT) + _DELIVERY_SECONDS, _RELEASE_IN_MAX)
-            body = {**estimate, "hold": self.name, "releaseIn": seconds, "note": note}
-            requests[id] = self._prepared(id, "reserve", body, key)
-        since = {id: self._caller._refusing_since.get(id, math.inf) for id in requests}
-        refusing = sorted((id for id in requests if since[id] < math.inf), key=since.__getitem__)
-        replies: dict[str, Any] = {}
-        for id in refusing:
-            replies |= await self._reserve_on({id: requests.pop(id)})
-        return replies | await self._reserve_on(requests)
-
-    async def _reserve_on(self, requests: dict[str, Prepared[Receipt[Any]]]) -> dict[str, Any]:
-        refusing_since = self._caller._refusing_since
-        held_before = set(self._may_be_held)
-        self._may_be_held += [id for id in requests if id not in held_before]
-        first_error: HoldfastError | None = None
-        replies: dict[str, Any] = {}
-        results = await _perform_batch(self._caller, requests.values(), is_urgent=bool(held_before))
-        for id, result in zip(requests, results, strict=True):
-            if isinstance(result, Receipt):
-                refusing_since.pop(id, None)
-                replies[id] = result.reply
-                continue
-            if not isinstance(result, OutcomeUnknown) and id not in held_before:
-                self._may_be_held.remove(id)
-            if isinstance(result, Refused):
-                refusing_since.setdefault(id, time.monotonic())
-                if len(refusing_since) > _REFUSING_MAX:
-                    refusing_since.popitem(last=False)
-            if not first_error:
-                result.details["id"] = id
-                first_error = result
-        if first_error:
-            raise first_error
-        return replies
-
-    async def _settle(self) -> Exception | None:
-        if self._state == "settling" and (unanswered := await self._send_settlement()):
-            return unanswered
+    async def _settle(self, caller: _Caller, seconds: float = math.inf) -> Exception | None:
+        """`seconds`: the time for its attempts, apart from the wait for transfers."""
+        is_pending = self._state == "settled" and isinstance(self._failure, OutcomeUnknown)
+        unanswered = await self._send_settlement(caller, seconds) if is_pending or self._state == "settling" else None
+        description = f"{self._key or self.name} on {', '.join(self._estimates)}, as {self._id}"
+        if unanswered and self._state == "settling":
+            details = unanswered.details | {"message": f"{_RESENT}: {unanswered}"}
+            if time.time() < self._late_at:
+                if description not in caller._resender.steps:
+                    self._warn(details["message"])
+                    caller._resender.add(description, self._resend)
+                return OutcomeUnknown(unanswered.status, details, self._key or "")
+            details["message"] = f"the settlement has had no response, and is now too late; {_MAY_BE_CHARGED}"
+            self._fail(OutcomeUnknown(unanswered.status, details, self._key or ""))
+        caller._resender.steps.pop(description, None)
         if self._state != "settled":
-            await self._release()
+            await self._release(caller)
         return self._failure
 
-    async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
-        # A reservation that release 0.11 has pickled may lack the attribute.
-        others = [id for id in getattr(self, "_to_fence", []) if id != self._first_ledger()]
-        if others and (payment := self._payment()):
-            await _fence(self._caller, others, f"settle:{self._key}", payment)
-            self._to_fence = []
-        first = _EntityRequests(self._caller, "ledger", self._first_ledger())
-        wait = self._wait if self._settlement["also"] and self._wait else None
-        command = first.command(self._settlement_key())
-        return await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
+    def _resend(self, seconds: float) -> None:
+        _result_of(self._settle(_blocking_copy(self._caller), seconds))
 
-    async def _send_settlement(self) -> HoldfastError | None:
+    async def _send_settlement(self, caller: _Caller, seconds: float) -> HoldfastError | None:
+        """Returns the error if the settlement has to be repeated. A call at the same time may end it meanwhile."""
+        first, body = next(iter(self._settlement.items()))
+        wait = self._wait if body["also"] else None
+        request = self._request("settle", self._settlement, self._settlement_key(), wait)
+        request.is_urgent = True
         try:
-            self.receipt = await self._request_settlement()
-            self._state = "settled"
-            if self.receipt.unfinished:
-                self._warn(self.receipt.unfinished)
+            answer = _parts(await self._perform(caller, request, time.monotonic() + seconds + (wait or 0)))[0]
         except HoldfastError as error:
-            return self._note_failure(await self._unless_paid(error))
+            return await self._note_failure(caller, error)
+        self.receipt = _receipt(answer, self._estimates[first])
+        self._failure = (
+            _unfinished(caller, _Command("ledger", first, self._key), answer, self.receipt) if wait else None
+        )
+        self._state = "settled"
+        if self._failure:
+            self._warn(self._failure)
         return None
 
-    async def _unless_paid(self, error: HoldfastError) -> HoldfastError | None:
-        """What a settlement's error comes to; None if another reservation has paid for the key."""
-        if error.code == "erased" and not _has_tag(self._first_ledger()):
-            return None
-        try:
-            # A node says so as soon as another settlement is under way, which may yet be lost or refused.
-            if error.code in ("request-id-conflict", "erased"):
-                lost = NotCommitted(error.status, {"code": error.code, "message": _OTHER_ATTEMPT_FAILED})
-                return None if await self._is_paid(if_unknown=True) else lost
-            # An attempt with another first ledger may have paid, and so ended this one's holds.
-            return None if isinstance(error, Refused) and len(self._estimates) > 1 and await self._is_paid() else error
-        except HoldfastError as failure:
-            return error if isinstance(error, Refused) and not isinstance(failure, NotCommitted) else failure
-
-    def _note_failure(self, error: HoldfastError | None) -> HoldfastError | None:
-        """None stands for a call that is paid already. Returns the error if the settlement can be repeated."""
-        # A call at the same time has got the answer.
-        if self._state != "settling":
-            return None
-        if isinstance(error, (OutcomeUnknown, NotCommitted)):
-            self._warn(error)
+    async def _note_failure(self, caller: _Caller, error: HoldfastError) -> HoldfastError | None:
+        is_paid = False
+        if error.code == "request-id-conflict":
+            try:
+                is_paid = await _is_paid(caller, self._key, list(self._estimates), error.details.get("payment"))
+            except HoldfastError as failure:
+                error = failure
+            else:
+                # A node says so as soon as another settlement is under way, which may yet be lost or refused.
+                if not is_paid:
+                    return error
+        if isinstance(error, (OutcomeUnknown, NotCommitted)) or self._state != "settling":
             return error
-        if error:
-            self._fail(error)
-        else:
+        if is_paid:
             self._state = "duplicate"
             self._warn("another attempt has paid for its key, so this one's work is not charged")
+        elif isinstance(error, Refused) and not self._key and time.time() > self._settling_since + _KEY_SECONDS:
+            # The shard has forgotten the generated key, so it may be this very settlement that has ended the hold.
+            self._fail(OutcomeUnknown(504, {"code": "key-expired", "message": f"{error}; {_MAY_BE_CHARGED}"}))
+        else:
+            self._fail(error)
         return None
 
-    async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
-        ids = self._may_be_held
-        requests = [self._prepared(id, "release", {"hold": self.name}, self._step_key("release")) for id in ids]
-        results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_urgent=True), strict=True)
+    async def _release(self, caller: _Caller, deadline: float = math.inf) -> HoldfastError | None:
+        """Releases each hold by itself, because one may be gone already, as after an erasure."""
+        ids, key = self._may_be_held, self._step_key("release")
+        requests = [self._preparer(id)._send("release", {"hold": self.name}, key, None) for id in ids]
+        results = zip(ids, await _perform_batch(caller, requests, deadline, is_urgent=True), strict=True)
         # These two mean that the hold is gone.
         errors = {
             id: each
@@ -816,7 +583,7 @@ class BlockingLedgerReservation(LedgerReservation):
     _caller: Cluster
 
     def settle(self) -> None:
-        """Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again."""
+        """Charges `cost`, once. After OutcomeUnknown, the client keeps sending it."""
         self._begin_settling()
         if error := self._complete(self._settle):
             raise error
@@ -828,9 +595,11 @@ class BlockingLedgerReservation(LedgerReservation):
         if error := self._complete(self._release):
             raise error
 
-    def _complete(self, step: Callable[[], collections.abc.Coroutine[Any, Any, Exception | None]]) -> Exception | None:
+    def _complete(
+        self, step: Callable[[_Caller], collections.abc.Coroutine[Any, Any, Exception | None]]
+    ) -> Exception | None:
         try:
-            return self._caller._complete(step)
+            return self._caller._complete(lambda: step(self._caller))
         except builtins.BaseException as cause:
             # A worker that ends with os._exit, as RQ's does, would stop the thread in silence.
             self._warn(f"{type(cause).__name__} has interrupted it. A thread goes on, and close() waits for that")
@@ -847,118 +616,7 @@ class BlockingLedgerReservation(LedgerReservation):
             self.settle()
 
 
-# Reserves on all ledgers in one atomic request, and settles or releases in another.
-
-
-class _AtomicReservation(LedgerReservation):
-    """Has the states of any reservation, and replaces its requests."""
-
-    __slots__ = ()
-
-    def _begin_attempt(self, first: str, payment: _Payment | None) -> None:
-        super()._begin_attempt(first, None)
-        if payment:
-            self.name = payment.hold_name(self._id, None)
-
-    def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
-        parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
-        # Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists.
-        settlement_key = self._settlement_key() if self._key and command != "release" else None
-        return _AtomicRequest(self._caller, "ledger", parts, [_receipt] * len(parts), key, settlement_key)
-
-    async def _hold_unless_paid(self) -> bool:
-        shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}
-        bodies = {id: {**estimate, **shared} for id, estimate in self._estimates.items()}
-        for renewals in range(_RENEWALS_MAX + 1):
-            live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
-            request = self._request("reserve", bodies, self._step_key(f"reserve-{renewals}"))
-            self._may_be_held = list(bodies)
-            try:
-                await request.send(is_urgent=renewals > 0)
-            except HoldfastError as error:
-                if renewals == 0 and not isinstance(error, OutcomeUnknown):
-                    self._may_be_held = []
-                if error.code in ("refused", "keys-full") and await self._shows_paid(error.details.get("payment")):
-                    return False
-                raise
-            if await self._shows_paid(request.payment):
-                return False
-            if time.monotonic() < live_until:
-                return True
-        raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
-
-    async def _shows_paid(self, payment: dict[str, str] | None) -> bool:
-        """Follows the node's decision. There is none if a lookup has failed, or a stored reply names no call."""
-        if not payment or not self._key:
-            return await self._is_paid()
-        if payment["outcome"] == "other-call":
-            raise _key_paid_another_call(self._key, payment["id"])
-        if payment["outcome"] == "refused":
-            raise _key_used_up(self._key, payment["id"])
-        return payment["outcome"] == "paid"
-
-    async def _unless_paid(self, error: HoldfastError) -> HoldfastError | None:
-        payment = error.details.get("payment") or {}
-        if self._key and payment.get("outcome") == "other-call" and not isinstance(error, Refused):
-            return _key_paid_another_call(self._key, payment["id"])
-        return None if payment.get("outcome") == "paid" else await super()._unless_paid(error)
-
-    async def _is_paid(self, if_unknown: bool = False) -> bool:
-        if not self._key:
-            return if_unknown
-        paid = await self._ledgers_paid(self._key)
-        if not paid or not (payment := self._payment()):
-            return False
-        # The key alone does not show which call has paid. Any ledger that still has the event does.
-        for id in paid:
-            if settled := await payment.settlement_on(id):
-                if not payment.is_same_call(id, settled):
-                    raise _key_paid_another_call(self._key, id)
-                return True
-        raise _key_without_history(self._key, paid[0])
-
-    async def _ledgers_paid(self, key: str) -> list[str]:
-        ids = list(self._estimates)
-        results = await _look_up(self._caller, [("ledger", id, self._settlement_key()) for id in ids])
-        paid = []
-        for id, result in zip(ids, results, strict=True):
-            if (result.code if isinstance(result, HoldfastError) else result) in _KEY_IS_USED:
-                paid.append(id)
-            elif isinstance(result, HoldfastError):
-                raise result
-        if not paid and "refused" in results:
-            raise _key_used_up(key, ids[results.index("refused")])
-        return paid
-
-    def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:
-        bodies = {id: {**shared, "by": by} for id, by in amounts.items()}
-        bodies[self._first_ledger()]["also"] = also
-        return bodies
-
-    async def _request_settlement(self) -> Receipt[Any]:
-        wait = self._wait if self._settlement[self._first_ledger()]["also"] else None
-        request = self._request("settle", self._settlement, self._settlement_key())
-        return (await request.send(wait or None, is_urgent=True))[0]
-
-    async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
-        if len(self._may_be_held) == len(self._estimates):
-            bodies = {id: {"hold": self.name} for id in self._may_be_held}
-            try:
-                await self._request("release", bodies, self._step_key("release-all")).send(None, True, deadline)
-                self._may_be_held = []
-            except HoldfastError as error:
-                if error.code not in ("refused", "erased"):
-                    self._warn(error)
-                    return error
-        # If one hold is gone, as after an erasure, the others must be released separately.
-        return await super()._release(deadline)
-
-
 # The blocking client's methods that open a reservation.
-
-
-class _BlockingAtomicReservation(BlockingLedgerReservation, _AtomicReservation):
-    __slots__ = ()
 
 
 def _open_reservation(
@@ -966,15 +624,14 @@ def _open_reservation(
     estimates: dict[str, LedgerEstimate],
     *,
     key: str | None = None,
-    release_in: int | None = None,
+    release_in: _Seconds | None = None,
     note: str | None = None,
     wait: int = 10,
     strict: bool = False,
-    atomic: bool = False,
+    atomic: Literal[True] = True,
 ) -> BlockingLedgerReservation:
     """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-    reservation = _BlockingAtomicReservation if atomic else BlockingLedgerReservation
-    hold = reservation(self, estimates, key, release_in, note, wait, strict)
+    hold = BlockingLedgerReservation(self, estimates, key, release_in, note, wait, strict, atomic)
     try:
         if error := _result_of(hold._reserve()):
             raise error
@@ -991,20 +648,20 @@ def _reserve(
     estimates: dict[str, LedgerEstimate],
     *,
     key: str | None = None,
-    release_in: int | None = None,
+    release_in: _Seconds | None = None,
     note: str | None = None,
     wait: int = 10,
     strict: bool = False,
-    atomic: bool = False,
+    atomic: Literal[True] = True,
 ) -> Iterator[BlockingLedgerReservation]:
     """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
-    An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
+    Several ledgers must share a tag. An exception releases the holds, and so does a block that sets no cost, which
+    then raises. If the process dies, the holds run out after `release_in` seconds, by default 300.
     `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
-    `atomic`: reserve in one atomic request, and settle in another. The ids must share a tag.
     `strict`: refuse to settle once the holds have run out, or above an estimate.
-    `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
-    Waiting keeps them from falling behind until their holds run out.
+    `wait`: the longest wait for the transfers in `also`, in seconds.
+    `atomic`: states what every reservation is.
     A `Refused` names its ledger in `details["id"]`.
     """
     with _open_reservation(

@@ -5,6 +5,27 @@ let typeScriptClient: String = ###"""
 // Durable entities over HTTP, for browsers and Node.js 20 and newer; nothing to install:
 // tsc --strict --target es2022 --module es2022
 
+// Computes what a limit still allows.
+
+/**
+ * Undefined unless the command has a limit that its amount moves towards. Holds that move towards it count too.
+ *
+ * `figures` is a counter's balance, or a ledger's reply or refusal.
+ */
+function remainingOf(command: unknown, figures: unknown): number | undefined {
+  type _Whole = number | bigint;
+  const { by = 0, min, max } = Object(command) as Record<string, _Whole | undefined>;
+  const named = (typeof figures === "object" ? Object(figures) : { balance: figures }) as Record<string, _Whole>;
+  const { balance, held = 0, available = balance } = named;
+  const values = [by < 0 ? min : max, balance, held, available];
+  if (!values.every((each) => typeof each === "bigint" || Number.isSafeInteger(each))) return undefined;
+  const big = globalThis.BigInt;
+  const [limit, now, all, net] = values.map((each) => big(each as _Whole)) as [bigint, bigint, bigint, bigint];
+  const room = by < 0 ? now + (net - now - all) / big(2) - limit : limit - now - (net - now + all) / big(2);
+  // As with `exactIntegers`, it is a bigint if a number would be rounded.
+  return room < 0 ? 0 : Number.isSafeInteger(Number(room)) ? Number(room) : (room as unknown as number);
+}
+
 // How a call can fail.
 //
 // A command is sent under one Idempotency-Key, repeated until a node answers or the time is up, and takes effect once.
@@ -54,7 +75,11 @@ export class HoldfastError extends Error {
     kind?: string;
     command?: string;
     retryAfterSeconds?: number;
+    receipt?: Receipt<unknown>;
+    results?: unknown[];
   }): HoldfastError {
+    if (sent.receipt) return new Undelivered(sent.status, sent.details, sent.receipt);
+    if (sent.results) return new IncompleteBatch(sent.status, sent.details, sent.results);
     if (sent.name === Refused.name) {
       return new Refused(sent.status, sent.details, sent.kind, sent.command, sent.retryAfterSeconds);
     }
@@ -78,6 +103,11 @@ export class Refused extends HoldfastError {
 
   get refusal(): unknown {
     return this.details.refusal;
+  }
+
+  /** What the limit of a counter or ledger still allows; undefined for any other refusal. */
+  get remaining(): number | undefined {
+    return remainingOf(this.refusal, this.refusal);
   }
 }
 
@@ -107,6 +137,34 @@ export class OutcomeUnknown extends HoldfastError {
     status: number,
     details: ErrorDetails,
     readonly key: string,
+  ) {
+    super(status, details);
+  }
+}
+
+/**
+ * The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages. This is
+ * final: nothing is refunded, and a retry under the same key throws it again.
+ */
+export class Undelivered extends HoldfastError {
+  constructor(
+    status: number,
+    details: ErrorDetails,
+    readonly receipt: Receipt<unknown>,
+  ) {
+    super(status, details);
+  }
+}
+
+/**
+ * Some requests of a batch have neither a result nor a refusal. `status` and `code` are those of the first. `results`
+ * has each request's result or error. To retry, pass the same prepared requests again.
+ */
+export class IncompleteBatch extends HoldfastError {
+  constructor(
+    status: number,
+    details: ErrorDetails,
+    readonly results: unknown[],
   ) {
     super(status, details);
   }
@@ -143,14 +201,22 @@ export interface Receipt<Reply> {
    * happened again.
    */
   replayed?: boolean;
-  /** After `waitSeconds`: why the command's messages and effects have not ended yet. */
+  /** After `waitSeconds: 0`: why the command's messages and effects have not ended yet. */
   unfinished?: string;
+  /** What the command's limit still allows, if it has one. */
+  remaining?: number;
+  /** The seconds until the entity's window ends, rounded up, if one is running. */
+  expiresIn?: number;
 }
 
 /** A node's answer to a command. That to a query has only the reply. */
 interface _Replied {
   reply: unknown;
   receipt: Erased["receipt"];
+  id?: string;
+  expiresIn?: number;
+  unfinished?: string;
+  undelivered?: boolean;
 }
 
 /** A command or query for a batch. A command has its key already, so it takes effect once, however often it is sent. */
@@ -159,6 +225,7 @@ export interface Prepared<Result> {
   readonly _text: string;
   readonly _result: (answer: _Replied, isReplayed: boolean) => Result;
   readonly _command?: _Command;
+  readonly _hasTransfers?: boolean;
 }
 
 /** An entity's state after `revision` events. */
@@ -232,7 +299,7 @@ export interface ClusterOptions {
   batchBytesMax?: number;
   /** For each node; by default 128, and 512 for all. Further calls wait for their turn. */
   connectionsMax?: number;
-  /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they are rounded. */
+  /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they throw. */
   exactIntegers?: boolean;
   /**
    * "node:http" takes much less CPU time than the default, "fetch", but ignores whatever configures or observes
@@ -256,7 +323,7 @@ export interface SendOptions extends _CallOptions {
   key?: string;
   /** Only execute the command if the entity has this revision. */
   ifRevision?: number;
-  /** Wait up to so many seconds, at most 60, for the end of the command's messages and effects. */
+  /** Wait up to so many seconds, at most 60, for the command's messages and effects; 10 for a ledger's `also`. */
   waitSeconds?: number;
 }
 
@@ -315,23 +382,10 @@ function required<_Value>(name: string, value: _Value): _Value {
   throw new HoldfastError(400, { code: "malformed", message: `${name} is ${value}; nothing was sent` });
 }
 
-/** The body of a message without required fields. A node would ignore any other value, such as a time or a key. */
+/** The body of a message without required fields. Any other value is a misplaced option. */
 function optionalBody(body: unknown): unknown {
   if (body === null || isRecord(body)) return body ?? {};
   throw new HoldfastError(400, { code: "malformed", message: `the body is an object, not ${body}; nothing was sent` });
-}
-
-const warnedSubjects = new globalThis.Set<string>();
-
-function warnOnce(subject: string, rest: string): void {
-  if (!warnedSubjects.has(subject)) console.warn(`holdfast: ${subject} ${rest}`);
-  warnedSubjects.add(subject);
-}
-
-/** Without such an option, a call would count beyond a limit, or read the state of another time. */
-function isLimitOrTime(name: string): boolean {
-  const names = /^(min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|revision|ifrevision)$/;
-  return names.test(name.replace(/[-_]/g, "").toLowerCase());
 }
 
 /** Whether it has only fields, unlike a Date, a Map or a promise. */
@@ -339,49 +393,25 @@ function isRecord(value: unknown): value is Record<string, unknown> {
   return /^\[object (Object|Module)\]$/.test(Object.prototype.toString.call(value));
 }
 
-/**
- * Throws if the call would drop a limit or a time, because it neither knows that field nor sends it in one of `bodies`.
- */
-function checkNothingIsDropped(fields: object, known: readonly string[], bodies: unknown[] = []): void {
-  for (const [name, value] of Object.entries(fields)) {
-    if (value === undefined || value === null || known.includes(name) || !isLimitOrTime(name)) continue;
-    if (bodies.some((body) => isRecord(body) && body[name] === value)) continue;
-    const advice = name === "at" ? ". To read an earlier state, use state({ at })" : "";
-    throw new TypeError(`“${name}” would have no effect ${whatIsTaken(known)}; nothing was sent${advice}`);
-  }
-}
-
-function whatIsTaken(known: readonly string[]): string {
-  return known.length > 0 ? `here, where the call takes ${known.join(", ")}` : "in an argument too many";
-}
-
-/** Other unknown options only cause a warning, as callers may pass objects with fields of their own. */
-function warnOfUnknownOptions(options: unknown, known: readonly string[]): void {
+/** Throws for an option that the call would drop. */
+function checkOptions(options: unknown, known: readonly string[]): void {
   // False comes from `isWanted && { … }`.
   if (options === false) return;
+  const place = () => (known.length > 0 ? `here, where the call takes ${known.join(", ")}` : "in an argument too many");
   if (!isRecord(options)) {
     const type = Object.prototype.toString.call(options).slice(8, -1);
-    throw new TypeError(`a ${type} would have no effect ${whatIsTaken(known)}; nothing was sent. Pass one object`);
+    throw new TypeError(`a ${type} would have no effect ${place()}; nothing was sent. Pass one object`);
   }
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || known.includes(name)) continue;
-    warnOnce(`the option “${name}”`, `has no effect ${whatIsTaken(known)}`);
+  for (const name in options) {
+    if (options[name] === undefined || known.includes(name)) continue;
+    const advice = name === "at" ? ". To read an earlier state, use state({ at })" : "";
+    throw new TypeError(`“${name}” would have no effect ${place()}; nothing was sent${advice}`);
   }
-}
-
-function checkOptions(options: object, known: readonly string[], bodies: unknown[] = []): void {
-  if (isRecord(options)) checkNothingIsDropped(options, known, bodies);
-  warnOfUnknownOptions(options, known);
 }
 
 /** JavaScript ignores the arguments after a function's last parameter. */
 function checkSurplus(surplus: unknown[]): void {
-  for (const each of surplus) {
-    if (isRecord(each) && each.key !== undefined) {
-      throw new TypeError("the key is in an argument too many; nothing was sent. Pass all options in one object");
-    }
-    if (each !== undefined) checkOptions(each as object, []);
-  }
+  for (const each of surplus) if (each !== undefined) checkOptions(each, []);
 }
 
 /** A function with one parameter can be the callback of `map`, which also passes an index and the collection. */
@@ -449,11 +479,13 @@ function encoded(document: unknown): string {
       mark ||= randomHex();
       return `${mark}${value}`;
     }
-    if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
+    // Beyond 2^63, a node has a floating-point number too.
+    if (Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63) {
+      throw new RangeError(`“${name}” is beyond 2^53, and so may be rounded: pass a bigint; nothing was sent`);
+    }
     const type = Object.prototype.toString.call(value).slice(8, -1);
-    const isLeftOut = ["function", "symbol"].includes(typeof value);
     const isLost =
-      (isLeftOut && isLimitOrTime(name)) ||
+      ["function", "symbol"].includes(typeof value) ||
       (type === "Number" && !Number.isFinite(Number(value)) && (Array.isArray(this) || !isNoLimit(name, value))) ||
       (value === null && this[name] instanceof Date) ||
       (type === "Map" && (value as { size: number }).size > 0) ||
@@ -462,7 +494,6 @@ function encoded(document: unknown): string {
       throw new RangeError(
         `JSON has no form for the value of “${name}”, ${globalThis.String(this[name])}; nothing was sent`,
       );
-    if (isLeftOut) warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
     return value;
   });
   return mark ? text.replace(new globalThis.RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;
@@ -479,21 +510,31 @@ function encodedParams(params: Record<string, unknown> | undefined): string | un
   return values.length > 0 ? encoded(Object.fromEntries(values)) : undefined;
 }
 
-/** Beyond 2^63, a node has a floating-point number too. */
-function mayBeRounded(value: unknown): boolean {
-  return Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63;
-}
+/** The documents that may have a bigint. */
+const largeDocuments = new globalThis.WeakSet<object>();
 
-/** Warns of integers that JavaScript cannot tell from their neighbours. */
-function decoded<Result>(text: string, isExact: boolean): Result {
+/** An integer that JavaScript cannot tell from its neighbours becomes a bigint. */
+function decoded<Result>(text: string): Result {
   // Looking at each value is slow, and 2^53 has 16 digits.
   if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
-  if (isExact) return decodedExactly(text);
-  return JSON.parse(text, (name, value) => {
-    if (mayBeRounded(value))
-      warnOnce("JavaScript rounds integers beyond 2^53,", `and “${name}” is about ${value}: set exactIntegers`);
-    return value;
-  });
+  const document = decodedExactly<Result>(text);
+  largeDocuments.add(document as object);
+  return document;
+}
+
+/** The error for a part of a decoded document that has a bigint, which only a client with `exactIntegers` expects. */
+function inexactError(document: object, part: unknown, isCommand: boolean): HoldfastError | undefined {
+  const find = (value: unknown): unknown =>
+    typeof value === "bigint"
+      ? value
+      : Object.values(typeof value === "object" ? (value ?? {}) : {})
+          .map(find)
+          .find(Boolean);
+  const large = largeDocuments.has(document) && find(part);
+  if (!large) return undefined;
+  const subject = isCommand ? "the command took effect, but its reply" : "the response";
+  const message = `${subject} has the integer ${large}, which JavaScript would round: set exactIntegers`;
+  return new HoldfastError(200, { code: "inexact-integer", message });
 }
 
 /** In Node.js 20, `JSON.parse` does not show a number's digits. So they pass through it as in `encoded`. */
@@ -1098,18 +1139,19 @@ function tlsFailure(code: string, reason: string, isUntrusted: boolean): string 
 }
 
 /** A node's document. Its error, and anything from a proxy, is a `_Failure`. */
-function documentOf({ status, header, text }: _Answer, member: string | undefined, isExact: boolean): object {
+function documentOf({ status, header, text }: _Answer, member: string | undefined): object {
   const isSuccess = status === 200 || status === 202;
   let document: { error?: ErrorDetails; [member: string]: unknown } | undefined;
   try {
-    document = decoded(text, isExact);
+    document = decoded(text);
   } catch {
     // It is not from a node.
   }
   if (isSuccess && member && document?.[member] !== undefined) {
-    return header("idempotent-replayed") === "true" && ("reply" in document || member === "results")
-      ? { ...document, replayed: true }
-      : document;
+    if (header("idempotent-replayed") === "true" && ("reply" in document || member === "results")) {
+      document.replayed = true;
+    }
+    return document;
   }
   const seconds = header("retry-after") ?? "";
   const retryAfter = /^\d+$/.test(seconds) ? Number(seconds) * 1_000 : undefined;
@@ -1121,6 +1163,62 @@ function documentOf({ status, header, text }: _Answer, member: string | undefine
   // A proxy gives these two instead of forwarding a request. Any other status may follow a commit.
   const code = status === 413 ? "too-large" : status === 429 ? "overloaded" : undefined;
   return new _Failure(isSuccess ? 0 : status, code ? { code, message } : { message }, true, retryAfter);
+}
+
+// Keeps sending the settlements that have no response yet.
+
+const unsettledMax = 1_000;
+// The time for one settlement before the next has its turn, and the pause between two rounds.
+const turnMilliseconds = 1_000;
+
+/** Its timer does not keep a process alive, and neither does a round for longer than one settlement's turn. */
+class _Resender {
+  /** By their descriptions. Each takes the time for its attempts, and removes itself once it has ended. */
+  readonly steps = new globalThis.Map<string, (milliseconds: number) => Promise<unknown>>();
+  private isRunning = false;
+
+  requireRoom(): void {
+    if (this.steps.size < unsettledMax) return;
+    const message = `${this.steps.size} earlier settlements have no response yet, so the work was not started`;
+    throw new NotCommitted(0, { code: "unavailable", message });
+  }
+
+  add(description: string, step: (milliseconds: number) => Promise<unknown>): void {
+    this.steps.set(description, step);
+    if (!this.isRunning) void this.run();
+  }
+
+  private async run(): Promise<void> {
+    this.isRunning = true;
+    while (this.steps.size > 0) {
+      await this.idle(turnMilliseconds);
+      for (const step of this.steps.values()) {
+        await step(turnMilliseconds).catch(() => {});
+        await this.idle(0);
+      }
+    }
+    this.isRunning = false;
+  }
+
+  /** Node.js may exit during this pause. */
+  private idle(milliseconds: number): Promise<void> {
+    return new Promise((resume) => (setTimeout(resume, milliseconds) as { unref?(): void }).unref?.());
+  }
+
+  /** Tries for so long, and then throws an error that names the rest. */
+  async finish(milliseconds: number): Promise<void> {
+    const deadline = now() + milliseconds;
+    while (this.steps.size > 0 && now() < deadline) {
+      for (const step of this.steps.values()) {
+        if (now() < deadline) await step(Math.min(turnMilliseconds, deadline - now())).catch(() => {});
+      }
+      if (this.steps.size > 0) await pause(Math.min(turnMilliseconds / 4, deadline - now()));
+    }
+    if (this.steps.size === 0) return;
+    const rest = [...this.steps.keys()].join("; ");
+    const message = `these settlements have no response, and may be lost when the process ends: ${rest}`;
+    throw new OutcomeUnknown(0, { code: "outcome-unknown", message }, "");
+  }
 }
 
 // Chooses nodes and retries.
@@ -1159,8 +1257,9 @@ class _Attempts {
     private readonly caller: _Caller,
     private readonly signal: _CallOptions["signal"],
     waitMilliseconds = 0,
+    deadline = Infinity,
   ) {
-    this.deadline = now() + caller.timeout + waitMilliseconds;
+    this.deadline = Math.min(deadline, now() + caller.timeout + waitMilliseconds);
     this.local = caller.local;
     this.untried = caller.nodes;
   }
@@ -1228,7 +1327,7 @@ class _Attempts {
     node.noteAnswer();
     if (node.address && [502, 503, 504].includes(answer.status)) node.needsAddress = true;
     this.hasAnswer = true;
-    const document = answer.lines ?? documentOf(answer, request.member, this.caller.isExact);
+    const document = answer.lines ?? documentOf(answer, request.member);
     if (document instanceof _Failure) return document;
     node.avoidedUntil = 0;
     if (request.isLocal && this.caller.local === this.local) this.caller.local = node;
@@ -1302,8 +1401,7 @@ class _Caller {
   readonly endings = new globalThis.Set<Promise<void>>();
   /** For each open reservation, by its random id: the beginning of a warning that it was left open. */
   readonly openReservations = new globalThis.Map<string, string>();
-  /** Since when each of these ledgers has refused all reservations. */
-  readonly refusingSince = new globalThis.Map<string, number>();
+  readonly resender = new _Resender();
   private readonly doubts = new globalThis.Set<string>();
   private turn: number;
 
@@ -1314,7 +1412,7 @@ class _Caller {
     const connectionsMax = within("connectionsMax", options.connectionsMax ?? share, 1, Infinity);
     const transport = options.transport ?? "fetch";
     if (transport !== "fetch" && transport !== "node:http") {
-      warnOnce("the option “transport”", "has no effect, unless it is “fetch” or “node:http”");
+      throw new RangeError(`the transport is “fetch” or “node:http”, not “${transport}”`);
     }
     this.nodes = listed.map((url) => {
       const connections = transport === "node:http" ? _Connections.to(url) : undefined;
@@ -1401,15 +1499,19 @@ class _Caller {
     if (this.doubts.size > 0) this.doubts.delete(identity(command));
   }
 
+  noteDoubt(command: _Command): void {
+    command.mayHaveHappened = true;
+    if (command.key !== undefined) this.doubts.add(identity(command));
+    if (this.doubts.size > doubtsMax) this.doubts.delete(this.doubts.values().next().value as string);
+  }
+
   /** Returns what the caller gets if this is the last attempt, and whether another may follow. */
   noteFailure(command: _Command | undefined, failure: _Failure): { error: HoldfastError; mayRepeat: boolean } {
     const { status, details, isTemporary } = failure;
     if (command && failure.answersKey) {
       this.doubts.delete(identity(command));
     } else if (command && (failure.mayHaveHappened || command.mayHaveHappened || this.doubts.has(identity(command)))) {
-      command.mayHaveHappened = true;
-      if (command.key !== undefined) this.doubts.add(identity(command));
-      if (this.doubts.size > doubtsMax) forgetOldest(this.doubts);
+      this.noteDoubt(command);
       return {
         error: new OutcomeUnknown(status, details, command.key ?? ""),
         mayRepeat: isTemporary && command.key !== undefined && !mayBeForgotten(command),
@@ -1424,13 +1526,15 @@ class _Caller {
   }
 
   /** Tries the nodes until one answers. */
-  async perform<Result>(request: _Request, command?: _Command): Promise<Result> {
-    const attempts = new _Attempts(this, request.signal, request.waitMilliseconds);
+  async perform<Result>(request: _Request, command?: _Command, deadline?: number): Promise<Result> {
+    const attempts = new _Attempts(this, request.signal, request.waitMilliseconds, deadline);
     for (;;) {
       const answer = await attempts.make<Result>(request, [command]);
       if (!(answer instanceof _Failure && answer.isTemporary)) attempts.noteFinalAnswer();
       if (!(answer instanceof _Failure)) {
         this.noteReceipt(command);
+        const inexact = !this.isExact && inexactError(answer as object, answer, command !== undefined);
+        if (inexact) throw inexact;
         return answer;
       }
       const { error, mayRepeat } = this.noteFailure(command, answer);
@@ -1439,11 +1543,6 @@ class _Caller {
       throw error instanceof NotCommitted && request.signal?.aborted ? request.signal.reason : error;
     }
   }
-}
-
-function forgetOldest(remembered: globalThis.Set<string> | globalThis.Map<string, unknown>): void {
-  const [oldest] = remembered.keys();
-  if (oldest !== undefined) remembered.delete(oldest);
 }
 
 /** The first of the nodes with the least rank. Ranks compare like words in a dictionary. */
@@ -1457,9 +1556,67 @@ function least(nodes: _Node[], rank: (node: _Node) => Array<number | boolean>): 
   });
 }
 
+// Turns a node's response to a command into a receipt, or into the error for what has not happened.
+
+const transferSeconds = 10;
+
+function hasTransfers(kind: string, body: unknown): boolean {
+  return kind === "ledger" && isRecord(body) && Array.isArray(body.also) && body.also.length > 0;
+}
+
+/** A transfer has not happened before its receiver has accepted it, so a call waits for that by default. */
+function waitOf(seconds: number | undefined, isForTransfers: boolean): number | undefined {
+  if (seconds !== undefined && seconds !== null) return within("waitSeconds", seconds, 0, Infinity);
+  return isForTransfers ? transferSeconds : undefined;
+}
+
+/** A copy of the amount and the limits, if the command to a built-in kind has any. */
+function limitsOf(kind: string, body: unknown): object | undefined {
+  const { by, min, max } = Object(body);
+  return (kind === "counter" || kind === "ledger") && (min ?? max) !== undefined ? { by, min, max } : undefined;
+}
+
+function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false, limits?: object): Receipt<Reply> {
+  const remaining = limits && remainingOf(limits, rest.reply);
+  const fields = {
+    ...rest,
+    ...receipt,
+    ...(isReplayed && { replayed: true }),
+    ...(remaining !== undefined && { remaining }),
+  };
+  // It is not enumerable, so a receipt still equals a plain object with the same fields.
+  return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
+}
+
+/** Without it, `await counter.increment() > 3` would always be false. */
+function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
+  if (hint !== "string" && typeof this.reply !== "object") return this.reply;
+  if (hint === "number") throw new TypeError("this receipt cannot be compared: use the fields of its `reply`");
+  // `==` gives the same hint as `+`, which callers use for log lines.
+  return "[object Object]";
+}
+
+/** The error for a command whose wait has ended before its transfers, messages or effects took effect. */
+function unfinishedOf(
+  caller: _Caller,
+  command: _Command,
+  { unfinished, undelivered, id = command.id }: _Replied,
+  receipt: unknown,
+): HoldfastError | undefined {
+  if (!unfinished) return undefined;
+  const details = { message: `${command.kind} “${id}”: ${unfinished}`, id };
+  if (undelivered) return new Undelivered(202, { ...details, code: "undelivered" }, receipt as Receipt<unknown>);
+  caller.noteDoubt(command);
+  return new OutcomeUnknown(202, { ...details, code: "unfinished" }, command.key ?? "");
+}
+
 // Sends a batch in parts, and repeats the requests that have no final answer.
+//
+// An entity's requests take effect in their order. The node keeps that order within a part. The client sends no request
+// while an earlier one for that entity is left without a final result.
 
 const keyIsKnown = ["accepted", "refused", "request-id-conflict", "erased"];
+const notItsTurn = "not sent, because an earlier request of the batch for this entity has no final result";
 
 /** A request of a batch, and its latest result. */
 interface _Item {
@@ -1476,7 +1633,23 @@ interface _Head {
 }
 
 interface _Results {
-  results: Array<{ status: number; body: _Replied & { error: ErrorDetails }; replayed?: boolean }>;
+  results: Array<{ status: number; body: _Replied & { error: ErrorDetails }; replayed?: boolean; retryAfter?: number }>;
+}
+
+/** Throws unless each result is a receipt, a reply or a refusal. */
+async function completeBatch<Result>(
+  caller: _Caller,
+  requests: Iterable<Prepared<Result>>,
+  { signal, waitSeconds }: _BatchOptions,
+): Promise<Array<Result | Refused>> {
+  const results = await performBatch(caller, requests, signal, false, waitSeconds);
+  const errors = results.filter(
+    (each): each is HoldfastError => each instanceof HoldfastError && !(each instanceof Refused),
+  );
+  const [first] = errors;
+  if (!first) return results as Array<Result | Refused>;
+  const message = `${errors.length} of the batch's ${results.length} requests have failed, the first with: ${first.message}`;
+  throw new IncompleteBatch(first.status, { code: first.code, message }, results);
 }
 
 async function performBatch<Result>(
@@ -1484,10 +1657,8 @@ async function performBatch<Result>(
   requests: Iterable<Prepared<Result>>,
   signal?: _CallOptions["signal"],
   isUrgent = false,
-  wait?: number,
+  waitSeconds?: number,
 ): Promise<Array<Result | HoldfastError>> {
-  const waitMilliseconds = within("waitSeconds", wait ?? 0, 0, Infinity) * 1_000;
-  const head = { path: `/v1/batch${search({ wait })}`, waitMilliseconds, isUrgent };
   const items = [...requests].map((prepared): _Item => {
     if (typeof prepared?._text !== "string") {
       throw new TypeError("a batch takes the results of `prepare`; a command without it has been sent by itself");
@@ -1499,17 +1670,22 @@ async function performBatch<Result>(
       command: command && command.key === undefined ? { ...command, mayHaveHappened: false } : command,
     };
   });
+  const wait = waitOf(
+    waitSeconds,
+    items.some(({ prepared }) => prepared._hasTransfers),
+  );
+  const head = { path: `/v1/batch${search({ wait })}`, waitMilliseconds: 1_000 * (wait ?? 0), isUrgent };
+  const blocked = new globalThis.Set<string>();
   // The next request is the last.
   const waiting = [...items].reverse();
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
-    let part = takePart(waiting, caller.countMax, bytesMax);
-    if (part.some(({ command }) => command && mayBeForgotten(command))) {
-      part = await withoutForgotten(caller, part, signal);
-    }
+    const taken = takePart(waiting, caller.countMax, bytesMax);
+    const hasOldKeys = taken.some(({ command }) => command && mayBeForgotten(command));
+    const part = inTurn(caller, taken, hasOldKeys ? await withoutForgotten(caller, taken, signal) : taken, blocked);
     if (part.length === 0) continue;
-    const attempts = new _Attempts(caller, signal, waitMilliseconds);
-    const tooLarge = await performPart(caller, attempts, part, head);
+    const attempts = new _Attempts(caller, signal, head.waitMilliseconds);
+    const tooLarge = await performPart(caller, attempts, part, head, blocked);
     if (signal?.aborted) throw signal.reason;
     if (tooLarge.length > 0) {
       bytesMax = byteCount(batchBody(tooLarge)) / 2;
@@ -1571,8 +1747,37 @@ async function withoutForgotten(caller: _Caller, items: _Item[], signal?: _CallO
   return items.filter((item) => !failed.has(item));
 }
 
+function entityOf({ prepared }: _Item): string {
+  const { kind, id } = JSON.parse(prepared._text);
+  return JSON.stringify([kind, id]);
+}
+
+/** Those of the wanted items that overtake no other. An item that is not wanted may block its entity. */
+function inTurn(caller: _Caller, items: _Item[], wanted: _Item[], blocked: globalThis.Set<string>): _Item[] {
+  if (blocked.size === 0 && wanted.length === items.length) return wanted;
+  const isWanted = new globalThis.Set(wanted);
+  return items.filter((item) => {
+    const { result } = item;
+    if (!isWanted.has(item)) {
+      // It may still take effect, or is to be sent again. With status 202, it has taken effect.
+      const isOpen = (result instanceof NotCommitted || result instanceof OutcomeUnknown) && result.status !== 202;
+      if (isOpen) blocked.add(entityOf(item));
+      return false;
+    }
+    if (blocked.size === 0 || !blocked.has(entityOf(item))) return true;
+    item.result ??= caller.noteFailure(item.command, new _Failure(0, { message: notItsTurn }, false)).error;
+    return false;
+  });
+}
+
 /** Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts. */
-async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[], head: _Head): Promise<_Item[]> {
+async function performPart(
+  caller: _Caller,
+  attempts: _Attempts,
+  items: _Item[],
+  head: _Head,
+  blocked: globalThis.Set<string>,
+): Promise<_Item[]> {
   const mismatch = new _Failure(0, { message: "HTTP status 200, not from a node: the results do not match the batch" });
   for (;;) {
     const request = { ...head, method: "POST", member: "results", body: batchBody(items) };
@@ -1584,14 +1789,19 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
     const failureOfAll = hasFailed ? answer : mismatch;
     let temporary: _Failure | undefined;
     let isFinal = true;
-    items = items.filter((item, place) => {
+    const unsettled = items.filter((item, place) => {
       const own = results[place];
       if (own && (own.status === 200 || own.status === 202)) {
         caller.noteReceipt(item.command);
-        item.result = item.prepared._result(own.body, own.replayed === true);
+        const result = item.prepared._result(own.body, own.replayed === true);
+        item.result =
+          (head.waitMilliseconds > 0 && item.command && unfinishedOf(caller, item.command, own.body, result)) ||
+          (!caller.isExact && inexactError(answer, own.body, item.command !== undefined)) ||
+          result;
         return false;
       }
-      const failure = own ? new _Failure(own.status, own.body.error) : failureOfAll;
+      const retryAfter = own?.retryAfter && 1_000 * own.retryAfter;
+      const failure = own ? new _Failure(own.status, own.body.error, true, retryAfter) : failureOfAll;
       const { error, mayRepeat } = caller.noteFailure(item.command, failure);
       item.result = error;
       isFinal &&= !failure.isTemporary;
@@ -1599,7 +1809,12 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
       return mayRepeat;
     });
     if (isFinal) attempts.noteFinalAnswer();
-    if (!temporary || !(await attempts.goOn(temporary))) return [];
+    // Only what precedes an item in this part can block it now.
+    const inPart = new globalThis.Set<string>();
+    items = inTurn(caller, items, unsettled, inPart);
+    const goesOn = temporary && items.length > 0 && (await attempts.goOn(temporary));
+    for (const entity of [...inPart, ...(goesOn ? [] : items.map(entityOf))]) blocked.add(entity);
+    if (!goesOn) return [];
   }
 }
 
@@ -1651,18 +1866,10 @@ type _AtomicResults<_Requests> = {
   -readonly [_Index in keyof _Requests]: _Requests[_Index] extends Prepared<infer Result> ? Result : never;
 };
 
-/** Asks the node whether a call is paid. `performAtomic` stores the node's decision in `payment`. */
-interface _PaymentCheck {
-  readonly settlementKey: string;
-  payment?: _PaymentOutcome | undefined;
-}
-
 async function performAtomic<Result>(
   caller: _Caller,
   prepared: Iterable<Prepared<Result>>,
   options: SendOptions,
-  isUrgent = false,
-  check?: _PaymentCheck,
 ): Promise<Result[]> {
   const requests = [...prepared];
   within("the number of atomic requests", requests.length, 1, atomicCountMax);
@@ -1674,7 +1881,7 @@ async function performAtomic<Result>(
   }
   if (options.ifRevision !== undefined) throw new TypeError("pass ifRevision to a command, and not to atomic()");
   checkOptions(options, ["key", "waitSeconds", "signal"]);
-  const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text, true));
+  const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text));
   // The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
   const other = parts.find((part) => part.kind !== kind);
@@ -1688,24 +1895,31 @@ async function performAtomic<Result>(
     command = { ...command, key: combinedKey(requests.flatMap((each) => each.key ?? [])), isHandedOver };
     for (const each of commands) each.isHandedOver = true;
   }
-  const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
+  const wait = waitOf(
+    options.waitSeconds,
+    requests.some((each) => each._hasTransfers),
+  );
   const request = {
     method: "POST",
-    path: `/v1/atomic${search({ wait: options.waitSeconds })}`,
+    path: `/v1/atomic${search({ wait })}`,
     member: "results",
     body: encoded({ kind, commands: parts.map((part) => ({ ...part, kind: undefined, key: undefined })) }),
-    fields: command && { ...keyField(command), ...(check && { "Settlement-Key": check.settlementKey }) },
-    waitMilliseconds,
-    isQuick: waitMilliseconds === 0,
-    isUrgent,
+    fields: command && keyField(command),
+    waitMilliseconds: 1_000 * (wait ?? 0),
+    isQuick: !wait,
     signal: options.signal,
   };
   if (command && mayBeForgotten(command)) await requireRemembered(caller, command, changed, options.signal);
   try {
-    type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
-    const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);
-    if (check) check.payment = payment;
-    return requests.map((each, place) => each._result(results[place] as _Replied, replayed));
+    const document = await caller.perform<{ results: _Replied[]; replayed?: boolean }>(request, command);
+    const { results: answers, replayed = false } = document;
+    const results = requests.map((each, place) => each._result(answers[place] as _Replied, replayed));
+    const errors = answers.flatMap(
+      (each, place) => (wait && command && unfinishedOf(caller, command, each, results[place])) || [],
+    );
+    // An error is final only if nothing is pending.
+    if (errors.length > 0) throw errors.find((each) => !(each instanceof Undelivered)) ?? errors[0];
+    return results;
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
     // `isRefused` needs the name of the command that was refused.
@@ -1769,8 +1983,12 @@ async function* followFeed<Event>(
     let arrived: Event[] = [];
     let position = "";
     for await (const line of lines) {
-      if (line.startsWith("data: ")) arrived.push(decoded(line.slice(6), caller.isExact));
-      else if (line.startsWith("id: ")) position = line.slice(4);
+      if (line.startsWith("data: ")) {
+        const event = decoded<Event & object>(line.slice(6));
+        const error = !caller.isExact && inexactError(event, event, false);
+        if (error) throw error;
+        arrived.push(event);
+      } else if (line.startsWith("id: ")) position = line.slice(4);
       else if (line === "" && position) {
         // A batch is complete when its position has arrived. An incomplete one is sent again.
         after = position;
@@ -1795,8 +2013,7 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
-    // They may be an application's whole configuration, with limits of its own.
-    warnOfUnknownOptions(options, [
+    checkOptions(options, [
       "token",
       "timeoutMilliseconds",
       "batchCountMax",
@@ -1812,10 +2029,10 @@ export class Cluster {
     requests: Iterable<Prepared<Result>>,
     options: _BatchOptions,
     surplus: unknown[],
-  ): Promise<Array<Result | HoldfastError>> {
+  ): Promise<Array<Result | Refused>> {
     checkSurplus(surplus);
     checkOptions(options, ["waitSeconds", "signal"]);
-    return performBatch(this._caller, requests, options.signal, false, options.waitSeconds);
+    return completeBatch(this._caller, requests, options);
   }
 
   protected _atomic<_Requests extends _AtomicRequests>(
@@ -1828,29 +2045,14 @@ export class Cluster {
   }
 
   protected async _close(): Promise<void> {
-    const { endings, openReservations, nodes } = this._caller;
+    const { endings, openReservations, nodes, resender, timeout } = this._caller;
     while (endings.size > 0) await Promise.allSettled(endings);
     for (const subject of openReservations.values()) console.warn(`${subject}its client is being closed`);
     openReservations.clear();
-    for (const node of nodes) node.connections?.closeIdle();
+    await resender.finish(timeout).finally(() => {
+      for (const node of nodes) node.connections?.closeIdle();
+    });
   }
-}
-
-function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false): Receipt<Reply> {
-  const fields = { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) };
-  // It is not enumerable, so a receipt still equals a plain object with the same fields.
-  return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
-}
-
-/** Without it, `await counter.increment() > 3` would always be false. */
-function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
-  const advice = "cannot be compared: use the fields of its `reply`";
-  if (hint === "string") return "[object Object]";
-  if (typeof this.reply !== "object") return this.reply;
-  if (hint === "number") throw new TypeError(`this receipt ${advice}`);
-  // `==` gives the same hint as `+`, which callers use for log lines.
-  warnOnce("a receipt whose reply is an object", advice);
-  return "[object Object]";
 }
 
 function sentName(name: _CommandName): string {
@@ -1907,34 +2109,37 @@ export class Entity<State> {
     body: unknown,
     options: SendOptions,
     surplus: unknown[],
-    isUrgent = false,
   ): Promise<Receipt<Reply>> {
     checkSurplus(surplus);
-    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"], [body]);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
     const command = this._command(name, options);
     if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
-    const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
-    const path = `${this._path}/${sentName(name)}${search({ wait: options.waitSeconds })}`;
+    const wait = waitOf(options.waitSeconds, hasTransfers(this._kind, body));
+    const limits = limitsOf(this._kind, body);
+    const path = `${this._path}/${sentName(name)}${search({ wait })}`;
     const request = {
       method: "POST",
       path,
       member: "receipt",
       body: encoded(body),
       fields,
-      waitMilliseconds,
-      isQuick: waitMilliseconds === 0,
-      isUrgent,
+      waitMilliseconds: 1_000 * (wait ?? 0),
+      isQuick: !wait,
       signal: options.signal,
     };
     if (mayBeForgotten(command)) await requireRemembered(this._caller, command, [this._id], options.signal);
-    return receiptOf(await this._caller.perform<_Replied>(request, command));
+    const answer = await this._caller.perform<_Replied>(request, command);
+    const receipt = receiptOf<Reply>(answer, false, limits);
+    const error = wait && unfinishedOf(this._caller, command, answer, receipt);
+    if (error) throw error;
+    return receipt;
   }
 
   protected async _ask<Reply>(name: string, body: unknown, options: AskOptions, surplus: unknown[]): Promise<Reply> {
     checkSurplus(surplus);
-    checkOptions(options, ["isLocal", "signal"], [body]);
+    checkOptions(options, ["isLocal", "signal"]);
     const { isLocal, signal } = options;
     const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
     const request = { method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal, signal };
@@ -1949,7 +2154,7 @@ export class Entity<State> {
   ): Prepared<Receipt<Reply>> {
     checkSurplus(surplus);
     if (options.waitSeconds) throw new TypeError("a batch waits as a whole: pass waitSeconds to `batch`");
-    checkOptions(options, ["key", "ifRevision"], [payload]);
+    checkOptions(options, ["key", "ifRevision"]);
     const command = this._command(name, options);
     const _text = encoded({
       kind: this._kind,
@@ -1959,7 +2164,14 @@ export class Entity<State> {
       key: textOf(command.key),
       ifRevision: options.ifRevision,
     });
-    return { key: command.key, _text, _result: receiptOf, _command: command };
+    const limits = limitsOf(this._kind, payload);
+    return {
+      key: command.key,
+      _text,
+      _result: limits ? (answer, isReplayed) => receiptOf(answer, isReplayed, limits) : receiptOf,
+      _command: command,
+      _hasTransfers: hasTransfers(this._kind, payload),
+    };
   }
 
   protected _prepareQuery<Reply>(query: string, payload: unknown, surplus: unknown[]): Prepared<Reply> {
@@ -1968,6 +2180,11 @@ export class Entity<State> {
       _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }),
       _result: (answer) => answer.reply as Reply,
     };
+  }
+
+  /** The balance of a counter or a ledger. */
+  protected _prepareGet(surplus: unknown[]): Prepared<number> {
+    return { ...this._prepareQuery("balance", {}, surplus), _result: ({ reply }) => Object(reply).balance ?? reply };
   }
 
   protected async *_events<Event extends { revision: number }>(
@@ -1991,13 +2208,13 @@ export class Entity<State> {
   }
 
   /** A node measures the time, because the caller's clock may differ from the shard's. */
-  protected async _ttl(options: _CallOptions, surplus: unknown[]): Promise<number | null> {
+  protected async _ttl(name: string, options: _CallOptions, surplus: unknown[]): Promise<number | null> {
     checkSurplus(surplus);
     checkOptions(options, ["signal"]);
     const path = `/v1/timers/${this._kind}/${encodeURIComponent(this._id)}`;
     const request = { method: "GET", path, member: "timers", isQuick: true, signal: options.signal };
     const { timers } = await this._caller.perform<{ timers: { name?: string; dueInMilliseconds: number }[] }>(request);
-    const expiry = timers.find((timer) => timer.name === "expiry");
+    const expiry = timers.find((timer) => timer.name === name);
     return expiry ? Math.ceil(Number(expiry.dueInMilliseconds) / 1_000) : null;
   }
 
@@ -2027,7 +2244,7 @@ export interface Kind<Item, State, Event> {
   select<Result = unknown>(value: string, options?: _ListOptions): AsyncIterableIterator<Listed<Result>>;
   /**
    * Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an
-   * SQLite expression. A sum beyond 2^53 is an error, unless the client has `exactIntegers`.
+   * SQLite expression.
    */
   aggregate(options?: _AggregateOptions): Promise<Aggregated>;
   /** The stored events up to now, after a position or from the oldest one on. */
@@ -2092,9 +2309,7 @@ function kindOf<Item, State, Event>(
 
   async function aggregate(options: _AggregateOptions = {}, ...surplus: []): Promise<Aggregated> {
     checkSurplus(surplus);
-    // A list and its total often share their options. A single result is within any limit.
-    const harmless = isRecord(options) && !options.groupBy ? ["limit"] : [];
-    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal", ...harmless]);
+    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal"]);
     const choices = {
       ...filters(options),
       params: encodedParams(options.params),
@@ -2103,18 +2318,7 @@ function kindOf<Item, State, Event>(
       max: options.max,
       "group-by": options.groupBy ?? undefined,
     };
-    const aggregated = await scan<Aggregated>(`/v1/aggregates/${name}${search(choices)}`, "count", options);
-    if (caller.isExact) return aggregated;
-    for (const { sum, key, min, max } of [{ key: null, ...aggregated }, ...(aggregated.groups ?? [])]) {
-      if (!Number.isSafeInteger(sum ?? 0)) {
-        throw new RangeError(`the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: set exactIntegers`);
-      }
-      const rounded = [key, min, max].find(mayBeRounded);
-      if (rounded !== undefined) {
-        throw new RangeError(`a value is about ${rounded}, and JavaScript rounds integers beyond 2^53`);
-      }
-    }
-    return aggregated;
+    return scan<Aggregated>(`/v1/aggregates/${name}${search(choices)}`, "count", options);
   }
 
   function item(id: string, ...surplus: []): Item {
@@ -2131,20 +2335,22 @@ function kindOf<Item, State, Event>(
   });
 }
 
-// The short forms of the built-in counter's commands.
+// The short forms of the built-in kinds' commands, which take an amount in place of the body.
 
-interface _CounterLimits {
+interface _Limits {
   /** A negative amount is refused if the balance would end below this. */
   min?: number | null;
   /** A positive amount is refused if the balance would end above this. */
   max?: number | null;
-  /** Seconds until the balance returns to 0. A pending expiry keeps its time. */
+  /** Starts a window of so many seconds, at whose end the balance returns to 0. A running window keeps its end. */
   expiresIn?: number | null;
+  /** In place of `expiresIn`: the window ends with the current period of the UTC calendar. */
+  per?: "minute" | "hour" | "day" | "month" | null;
 }
 
 /** The limits go into the options if the first argument is the amount, and otherwise into the body. */
 type _AddArguments<_Body, _Options> =
-  | [by: number, options?: _Options & _CounterLimits]
+  | [by: number, options?: _Options & _Limits]
   | [body: _Body, options?: _Options];
 
 /**
@@ -2153,46 +2359,34 @@ type _AddArguments<_Body, _Options> =
  */
 type _IncrementArguments<_Body, _Options> = [
   by?: number | _Body | undefined,
-  options?: (_Options & _CounterLimits) | undefined,
+  options?: (_Options & _Limits) | undefined,
 ];
 
 type _SetArguments<_Body, _Options> = [to: number | _Body, options?: _Options | undefined];
 
-/**
- * The name, body, options and surplus arguments of a command whose first argument is the amount or the whole body.
- *
- * With an amount, an unknown option is an error, because it may be a limit that the caller relies on.
- */
-function counterArguments(
+/** The name, body, options and surplus arguments of a command whose first argument is the amount or the whole body. */
+function amountArguments(
+  kind: "counter" | "ledger",
   command: "increment" | "add" | "set",
   given: readonly unknown[],
 ): [name: _CommandName, body: unknown, options: _PrepareOptions, surplus: unknown[]] {
-  const [first, options = {}, ...surplus] = given as [unknown?, SendOptions?];
-  let amount = first;
+  let [body, options = {}, ...surplus] = given as [unknown?, SendOptions?];
   // A node rejects the other commands without an amount. In a batch, that fails only their own part.
-  if (command === "increment") amount = given.length === 0 ? 1 : required("the amount of “increment”", first);
-  const field = command === "set" ? "to" : "by";
-  const limits = command === "set" ? [] : ["min", "max", "expiresIn"];
-  if (typeof amount === "object") {
-    // A node ignores the fields that `increment` does not know.
-    if (command === "increment" && isRecord(amount)) checkNothingIsDropped(amount, [field]);
-    return [command, amount, options as _PrepareOptions, surplus];
+  if (command === "increment") body = given.length === 0 ? 1 : required("the amount of “increment”", body);
+  if (typeof body !== "object") {
+    const fields = command === "set" ? [] : ["min", "max", "expiresIn", "per", ...(kind === "ledger" ? ["note"] : [])];
+    checkOptions(options, [...fields, "key", "ifRevision", "waitSeconds", "signal"]);
+    const { key, ifRevision, waitSeconds, signal, ...limits } = options;
+    [body, options] = [
+      { [command === "set" ? "to" : "by"]: body, ...limits },
+      { key, ifRevision, waitSeconds, signal },
+    ];
   }
-  const known = [...limits, "key", "ifRevision", "waitSeconds", "signal"];
-  if (!isRecord(options)) warnOfUnknownOptions(options, known);
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || known.includes(name)) continue;
-    throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent`);
-  }
-  const { key, ifRevision, waitSeconds, signal, min, max, expiresIn } = options as SendOptions & _CounterLimits;
-  // Only `add` has limits, so `increment` with a limit sends that command.
-  const hasLimit = (min ?? max ?? expiresIn ?? null) !== null;
-  return [
-    command === "increment" && hasLimit ? { called: command, sent: "add" } : command,
-    { [field]: amount, min, max, expiresIn },
-    { key, ifRevision, waitSeconds, signal } as _PrepareOptions,
-    surplus,
-  ];
+  // A token or a node of the previous release may tell `increment` from `add`.
+  const isPlain =
+    isRecord(body) && Object.entries(body).every(([name, value]) => name === "by" || (value ?? null) === null);
+  const isAdd = command === "increment" && !(kind === "counter" && isPlain);
+  return [isAdd ? { called: command, sent: "add" } : command, body, options as _PrepareOptions, surplus];
 }
 
 """###

@@ -20,92 +20,19 @@ function storableNote(note: unknown): string | undefined {
   return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(0, noteBytesMax), { stream: true });
 }
 
-// Recognizes work that has only created a generator or a stream, so that its real cost is not known yet.
-
-function isGenerator(value: unknown): boolean {
-  return Object.prototype.toString.call(value).endsWith("Generator]");
-}
-
-/** A web stream, or a readable stream of Node.js. */
-function isStream(value: unknown): boolean {
-  if (globalThis.ReadableStream && value instanceof globalThis.ReadableStream) return true;
-  return typeof value === "object" && value !== null && "readableDidRead" in value;
-}
-
-/** Runs the work, and says whether it has waited for anything. */
-async function observeWork<Result>(
-  work: () => Result | Promise<Result>,
-): Promise<{ result: Result; hasWaited: boolean }> {
-  const running = Promise.resolve(work());
-  const pending = {};
-  // The first entry wins only if it has already finished.
-  const hasWaited = (await Promise.race([running, pending])) === pending;
-  return { result: await running, hasWaited };
-}
-
-/** A generator does not say whether it has started. In doubt this is false, as finished work must be paid. */
-function isUnstartedGenerator(work: unknown, result: unknown, hasWaited: boolean): boolean {
-  if (Object.prototype.toString.call(work).endsWith("GeneratorFunction]")) return true;
-  return !hasWaited && Object.prototype.toString.call(result) === "[object AsyncGenerator]";
-}
-
-// Finds an earlier settlement in a ledger's history.
-
-const eventsPerPage = 256;
-
-async function readLedger<Result>(caller: _Caller, id: string, path: string, member: string): Promise<Result> {
-  const request = {
-    method: "GET",
-    path: `/v1/entities/ledger/${encodeURIComponent(id)}${path}`,
-    member,
-    isUrgent: true,
-  };
-  return (await caller.perform<Record<string, unknown>>(request))[member] as Result;
-}
-
-/** Searches backwards, because a stored key belongs to a late event. */
-async function findSettlement(
-  caller: _Caller,
-  id: string,
-  matches: (settled: LedgerSettled, key: unknown) => boolean,
-): Promise<LedgerSettled | undefined> {
-  let end = await readLedger<number>(caller, id, "", "revision");
-  let count = Math.min(eventsPerPage, end);
-  while (count > 0) {
-    let events: LedgerEvent[] = [];
-    try {
-      events = await readLedger(caller, id, `/events?after=${end - count}&limit=${count}`, "events");
-    } catch (error) {
-      if (!(error instanceof HoldfastError && error.status === 410)) throw error;
-    }
-    // The page begins in trimmed history, or was too large for one response.
-    if ((events.at(-1)?.revision ?? 0) < end) {
-      count = Math.floor(count / 2);
-      continue;
-    }
-    for (const event of events.reverse()) {
-      if (event.type === "settled" && matches(event.data, event.requestID)) return event.data;
-    }
-    end -= count;
-    count = Math.min(count, end);
-  }
-  return undefined;
-}
-
-// Finds out what other attempts of a paid call have done.
+// Lets all attempts of a paid call share one payment.
 //
-// A settlement goes to the call's first ledger, which stores the key and forwards the other charges. Attempts may list
-// the same ledgers in different orders, and different calls may share a key and some of their ledgers.
-//
-// A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
-// digest of the key and the ledgers. FIRST is the position of the ledger that will store the key, or `all` for an atomic
-// reservation. SHAPE is a digest of the ledgers and their signs. Names that release 0.6 has stored end after RANDOM.
-// A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
+// Each ledger of the call stores the settlement under the call's key. A hold is named
+// `attempt~CALL~RANDOM.ESTIMATES.SHAPE`, and settling it releases the other holds with that CALL. CALL is a digest of the
+// key and the ledgers, SHAPE one of the ledgers and their signs, and ESTIMATES one of the amounts. The ledger stores the
+// last two with the key, and the node compares them with those of a later attempt.
 
-const keyIsUsed: unknown[] = ["accepted", "request-id-conflict", "erased"];
-
-/** The replies to an attempt's reservation, by ledger. */
-type _ReserveReplies = globalThis.Map<string, LedgerReserveReply>;
+// Why a key cannot pay. The call may be the same as the earlier one, so none of these advises another key.
+const conflicts: Record<string, string> = {
+  "other-call": "has already paid for a call with other ledgers or estimates. If this is its retry, it is paid",
+  refused: "is used up by a refused command. See the statements of the call's ledgers for whether it is paid",
+  erased: "was used before an erasure. See your own records for whether the call is paid",
+};
 
 /** FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256. */
 function digest(text: string): string {
@@ -116,231 +43,63 @@ function digest(text: string): string {
   return value.toString(16).padStart(32, "0");
 }
 
-function lookUpLedgers(caller: _Caller, ids: string[], key: string): Promise<Array<string | HoldfastError>> {
-  const keys = ids.map((id) => ({ kind: "ledger", id, key }));
-  return lookUp(caller, keys);
+function holdName(
+  key: string | undefined,
+  attempt: string,
+  estimates: Iterable<[string, { by: number }]>,
+): string {
+  if (key === undefined) return `attempt~${attempt}~0`;
+  // Every attempt computes the same order, in every language.
+  const ledgers = [...estimates].map(([id, { by }]) => ({ ledger: digest(id), by }));
+  ledgers.sort((one, other) => (one.ledger < other.ledger ? -1 : 1));
+  const call = digest([key, ...ledgers.map(({ ledger }) => ledger)].join(" "));
+  const amounts = digest(ledgers.map(({ by }) => by).join(" "));
+  const shape = digest(ledgers.map(({ ledger, by }) => (by < 0 ? "-" : "+") + ledger).join(""));
+  return `attempt~${call}~${attempt}.${amounts.slice(16)}.${shape.slice(16)}`;
 }
 
-function hasTag(id: string): boolean {
-  return `:${id}`.includes(":@");
+/** Follows the node's decision in `payment`. Throws if the key can neither pay, nor has paid for this call. */
+async function isPaid(
+  caller: _Caller,
+  key: string | undefined,
+  ids: string[],
+  payment: _PaymentOutcome | undefined,
+): Promise<boolean> {
+  if (key === undefined) return false;
+  const { outcome, id } = payment ?? (await lookedUpPayment(caller, key, ids));
+  if (!conflicts[outcome]) return outcome === "paid";
+  const message = `on the ledger “${id}”, the key “${key}” ${conflicts[outcome]}. Nothing more was charged`;
+  throw new HoldfastError(409, { code: "request-id-conflict", message, id });
 }
 
-/** Only an atomic request reveals whether the cluster treats an `@` as a tag. */
-async function isTagged(caller: _Caller, id: string): Promise<boolean> {
-  if (!hasTag(id)) return false;
-  const query = { _text: encoded({ kind: "ledger", id, query: "balance" }), _result: () => undefined };
-  try {
-    await performAtomic(caller, [query], {}, true);
-    return true;
-  } catch (error) {
-    if (error instanceof NotCommitted || !(error instanceof HoldfastError)) throw error;
-    return false;
-  }
+/** For when the node has not decided, as when the stored reply does not describe its call. */
+async function lookedUpPayment(caller: _Caller, key: string, ids: string[]): Promise<{ outcome: string; id?: string }> {
+  const keys = ids.map((id) => ({ kind: "ledger", id, key: `settle:${key}` }));
+  const results = await lookUp(caller, keys);
+  const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
+  if (outcomes.includes("accepted")) return { outcome: "paid" };
+  const error = results.find((each) => each instanceof HoldfastError && each.code !== "erased");
+  if (error) throw error;
+  const outcome = ["erased", "refused"].find((each) => outcomes.includes(each));
+  return outcome ? { outcome, id: ids[outcomes.indexOf(outcome)] } : { outcome: "unpaid" };
 }
 
-function keyWithoutHistory(key: string, id: string): HoldfastError {
-  const message =
-    `the key “${key}” was used on the ledger “${id}”, whose history no longer shows for which call. Nothing more ` +
-    "was charged. Check your own records, and use a new key if this call has not been paid";
-  return new HoldfastError(409, { code: "request-id-conflict", message, id });
-}
+// Reserves on ledgers, and settles or releases. Several ledgers change together, in one atomic request.
 
-function keyUsedUp(key: string, id: string): HoldfastError {
-  // A lookup cannot tell a fence from a refused settlement.
-  const message = hasTag(id)
-    ? `the key “${key}” was used up on the ledger “${id}”, by a reservation with another first ledger or by a ` +
-      "refused settlement. Nothing more was charged. To retry that call, use its original ledgers, order and " +
-      "options; for a different call, use a new key"
-    : `a refused settlement has used up the key “${key}”, so the call is not paid: use a new key`;
-  return new HoldfastError(409, { code: "request-id-conflict", message });
-}
-
-function keyPaidAnotherCall(key: string, id: string): HoldfastError {
-  const message =
-    `the key “${key}” has already paid on the ledger “${id}”, for a call with other ledgers or signs. Nothing more ` +
-    "was charged. To retry that call, use its original ledgers; for a different call, use a new key";
-  return new HoldfastError(409, { code: "request-id-conflict", message, id });
-}
-
-/** Both are undefined if an older client has named the hold. */
-function firstAndShape(hold: string): { first: string | undefined; shape: string | undefined } {
-  const parts = hold.split(".");
-  const [, first, shape] = parts.length === 3 && hold.startsWith("attempt~") ? parts : [];
-  return { first, shape };
-}
-
-/** The payment for one call, which all of its attempts share. */
-class _Payment {
-  /** Every attempt computes the same order, in every language. */
-  readonly ledgers: string[];
-  private readonly group: string;
-  private readonly shape: string;
-  private readonly usedByOtherCalls = new globalThis.Set<string>();
-  private readonly chosenByOtherCalls = new globalThis.Set<string>();
-  private hasMetOtherSigns = false;
-  /** The first ledger of each open attempt, by its hold, in the order in which they were seen. */
-  private readonly openAttempts = new globalThis.Map<string, string>();
-
-  constructor(
-    private readonly caller: _Caller,
-    private readonly key: string,
-    private readonly estimates: globalThis.Map<string, { by: number }>,
-  ) {
-    const ledgers = [...estimates.keys()].map((id) => ({ id, digest: digest(id) }));
-    ledgers.sort((one, other) => (one.digest < other.digest ? -1 : 1));
-    this.ledgers = ledgers.map((each) => each.id);
-    this.group = `attempt~${digest([key, ...ledgers.map((each) => each.digest)].join(" "))}`;
-    this.shape = digest(ledgers.map((each) => (this.estimate(each.id) < 0 ? "-" : "+") + each.digest).join("")).slice(
-      16,
-    );
-  }
-
-  /** A hold that does not begin with it must be replaced, because another call's settlement would release it. */
-  get prefix(): string {
-    return this.hasMetOtherSigns ? `${this.group}-${this.shape}~` : `${this.group}~`;
-  }
-
-  holdName(attempt: string, first: string | undefined): string {
-    return `${this.prefix}${attempt}.${first === undefined ? "all" : this.ledgers.indexOf(first)}.${this.shape}`;
-  }
-
-  /** Avoids the first ledgers of other calls, where this one would count as a duplicate. */
-  defaultFirstLedger(): string {
-    const free = this.ledgers.find((id) => !this.usedByOtherCalls.has(id) && !this.chosenByOtherCalls.has(id));
-    return free ?? (this.ledgers[0] as string);
-  }
-
-  /**
-   * The ledgers on which open attempts will settle. Each attempt reserves on all ledgers before it looks, so at least
-   * one of any two sees the other.
-   * The oldest attempt comes first. It may have begun its work, and then cannot follow the others.
-   */
-  async firstLedgersInUse(replies: _ReserveReplies): Promise<string[]> {
-    const heldByOthers = (id: string) => Number(replies.get(id)?.held) / Math.abs(this.estimate(id)) - 1;
-    if (this.ledgers.length === 1) return [];
-    // Any ledger would do, and this one probably has the shortest list.
-    const quietest = this.ledgers.reduce((best, id) => (heldByOthers(id) < heldByOthers(best) ? id : best));
-    const holds = await this.attemptsOn(quietest);
-    for (const name of this.openAttempts.keys()) {
-      if (!holds.some(({ hold }) => hold === name)) this.openAttempts.delete(name);
-    }
-    for (const { hold, by } of holds.sort((one, other) => Number(one.until) - Number(other.until))) {
-      const isSame = this.compare(quietest, hold, by);
-      const first = this.ledgers[Number(firstAndShape(hold).first)];
-      if (first && isSame) this.openAttempts.set(hold, first);
-      else if (first) this.chosenByOtherCalls.add(first);
-    }
-    return [...this.openAttempts.values()];
-  }
-
-  /** The open attempts that were last seen with another first ledger. */
-  attemptsElsewhere(first: string): Array<[hold: string, first: string]> {
-    return [...this.openAttempts].filter(([, ledger]) => ledger !== first);
-  }
-
-  /** Includes expired holds, because their attempts can still settle. */
-  private async attemptsOn(id: string): Promise<LedgerAttemptsReply["holds"]> {
-    return (await readLedger<LedgerAttemptsReply>(this.caller, id, `/attempts?prefix=${this.group}`, "reply")).holds;
-  }
-
-  /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
-  async isMade(first: string): Promise<boolean> {
-    const ids = [...this.estimates.keys()];
-    const results = await lookUpLedgers(this.caller, ids, `settle:${this.key}`);
-    const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
-    const firstOutcome = outcomes[ids.indexOf(first)];
-    // On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.
-    const isInDoubt = firstOutcome === "erased" && (await isTagged(this.caller, first));
-    if (keyIsUsed.includes(firstOutcome) && !isInDoubt) return true;
-    for (const [place, id] of ids.entries()) {
-      if (!keyIsUsed.includes(outcomes[place]) || this.usedByOtherCalls.has(id)) continue;
-      if (await this.isMadeOn(id)) return true;
-      this.usedByOtherCalls.add(id);
-    }
-    if (firstOutcome === "refused" || isInDoubt) throw keyUsedUp(this.key, first);
-    const error = results.find((each) => each instanceof HoldfastError && !keyIsUsed.includes(each.code));
-    if (error) throw error;
-    return false;
-  }
-
-  private estimate(id: string): number {
-    return Number(this.estimates.get(id)?.by);
-  }
-
-  /** Whether a hold on this ledger has this call's shape. Remembers if it shares the group with other signs. */
-  private compare(id: string, hold: string, estimate: number): boolean {
-    const { shape } = firstAndShape(hold);
-    const isSame = shape ? shape === this.shape : Math.sign(Number(estimate)) === Math.sign(this.estimate(id));
-    if (!isSame && hold.startsWith(`${this.group}~`)) this.hasMetOtherSigns = true;
-    return isSame;
-  }
-
-  isSameCall(id: string, { hold, also, estimate }: LedgerSettled): boolean {
-    const others = (also ?? []).filter((change) => change.hold === hold).map((change) => change.id);
-    const ids = new globalThis.Set([id, ...others]);
-    const listsSameLedgers = ids.size === this.ledgers.length && this.ledgers.every((each) => ids.has(each));
-    return (firstAndShape(hold).shape !== undefined || listsSameLedgers) && this.compare(id, hold, estimate);
-  }
-
-  settlementOn(id: string): Promise<LedgerSettled | undefined> {
-    return findSettlement(this.caller, id, (_, key) => key === `settle:${this.key}`);
-  }
-
-  /** Whether it is this call that has used the key on that ledger. */
-  async isMadeOn(id: string): Promise<boolean> {
-    const settled = await this.settlementOn(id);
-    if (settled) {
-      const isSame = this.isSameCall(id, settled);
-      if (!isSame && firstAndShape(settled.hold).first === "all") throw keyPaidAnotherCall(this.key, id);
-      return isSame;
-    }
-    // The event was trimmed or erased, but each other ledger of the call has recorded its own part.
-    const isForwarded = ({ from, hold }: LedgerSettled) => from === id && hold.startsWith(this.group);
-    for (const other of this.estimates.keys()) {
-      const part = other !== id && (await findSettlement(this.caller, other, isForwarded));
-      if (part) return this.compare(other, part.hold, part.estimate);
-    }
-    throw keyWithoutHistory(this.key, id);
-  }
-}
-
-// Keeps an atomic attempt from charging a ledger that a non-atomic attempt charges under the same key.
-//
-// A forwarded charge stores no key. So before it settles, a non-atomic attempt uses up the key on its other tagged
-// ledgers, with a command that is always refused. The ledger then admits either that fence or an atomic settlement.
-
-async function ledgersToFence(caller: _Caller, ids: string[]): Promise<string[]> {
-  const tagged = ids.filter(hasTag);
-  return ids.length > 1 && tagged[0] && (await isTagged(caller, tagged[0])) ? tagged : [];
-}
-
-/** Throws the error that the settlement would get if these ledgers were its first. */
-async function fence(caller: _Caller, ids: string[], key: string, payment: _Payment): Promise<void> {
-  const requests = ids.map((id) => ({
-    _text: encoded({ kind: "ledger", id, command: "release", payload: { hold: "attempt~fence" }, key }),
-    _command: newCommand("ledger", id, "release", { key }),
-    _result: () => undefined,
-  }));
-  const results = await performBatch(caller, requests, undefined, true);
-  for (const [place, id] of ids.entries()) {
-    const result = results[place];
-    if (!result || result instanceof Refused) continue;
-    if (!keyIsUsed.includes(result.code)) throw result;
-    // The key of a different call serves as a fence too, once it has committed.
-    const [outcome] = await lookUpLedgers(caller, [id], key);
-    if (outcome instanceof HoldfastError && !keyIsUsed.includes(outcome.code)) throw outcome;
-    if (outcome === "unused" || (outcome !== "refused" && (await payment.isMadeOn(id)))) throw result;
-  }
-}
-
-// Reserves on several ledgers, and settles or releases.
-
-/** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
+/**
+ * What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. A quota renews
+ * with `per` or `expiresIn`.
+ */
 export interface LedgerEstimate {
   by: number;
   min?: number | null;
   max?: number | null;
+  per?: "minute" | "hour" | "day" | "month" | null;
+  expiresIn?: number | null;
 }
+
+/** A ledger's limit after the reservation, or after its settlement. */
+export type LedgerStanding = Pick<Receipt<unknown>, "remaining" | "expiresIn">;
 
 export interface LedgerReservationOptions {
   /** The call's id. It is charged once: if it is paid already, the work begins in the state `duplicate`. */
@@ -348,52 +107,35 @@ export interface LedgerReservationOptions {
   /** Seconds after which the holds run out; 300 by default. */
   releaseIn?: number;
   note?: string;
-  /**
-   * The longest wait for the other ledgers: 10 by default, at most 60. `receipt.unfinished` says if one is not charged.
-   * Waiting keeps them from falling behind until their holds run out.
-   */
+  /** The longest wait for the transfers in `also`: 10 by default, at most 60. */
   waitSeconds?: number;
   /** Refuse to settle once the holds have run out, or above an estimate. */
   strict?: boolean;
-  /** Reserve in one atomic request, and settle in another. The ids must share a tag. */
-  atomic?: boolean;
+  /** States what every reservation is. */
+  atomic?: true;
   /** Ends the wait for the reservation, and releases it. It stops neither the work nor a settlement. */
   signal?: _CallOptions["signal"];
 }
 
-/** By id. The first ledger gives the receipt. An object moves ids such as "42" to the front, so those need a Map. */
+/** By id. Several ledgers must share a tag, and the first gives the receipt. */
 type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string, LedgerEstimate>;
 
 type _Cost = number | Record<string, number>;
 type _ReservationState = "open" | "settling" | "settled" | "duplicate" | "failed" | "releasing" | "released";
+type _Step = { answers: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
 
-/** Sends the settlement, with the same bytes each time. */
-type _Settlement = () => Promise<Receipt<LedgerSettleReply>>;
-type _Amounts = Array<{ id: string; by: number | bigint }>;
-
-// As many as one batch and one `also` take.
-const ledgersMax = 1_000;
 const releaseInDefault = 300;
-const releaseInMax = 366 * 86_400;
-// The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
-const deliverySeconds = 60;
-const tooLate =
-  "the reservation has ended, so this change would not be charged. For work that outlives a function, as a stream " +
-  "does, use openReservation() and settle()";
-// How many refusing ledgers a client remembers.
-const refusingMax = 10_000;
-// How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
+// How long after a hold has run out a ledger still accepts its settlement.
+const lateSeconds = 86_400;
+// How often holds are renewed before the client gives that up.
 const renewalsMax = 3;
-const reorderingsMax = 8;
+const forStreams = "For work that outlives a function, as a stream does, use openReservation() and settle()";
+const tooLate = `the reservation has ended, so this change would not be charged. ${forStreams}`;
+const noCost = `no cost was set, so nothing was charged: set hold.cost. ${forStreams}`;
 const ranOut =
   "reserving repeatedly took longer than releaseIn, so the work was not started: retry, or raise releaseIn";
-const differentOrders = "concurrent attempts have not agreed on the first ledger, so the work was not started: retry";
-const unreadStream =
-  "the work returned a generator, which is an unread stream, without setting a cost, so nothing was charged. To " +
-  "charge as it is read, use openReservation() and settle(). To charge in advance, set hold.cost";
-const chargedInAdvance =
-  "without setting a cost, so its estimate is charged now. To charge as it is read, use openReservation() and settle()";
-const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
+const resent = "the settlement has no response yet. The client keeps sending it, and settle() waits for it again";
+const mayBeCharged = "an earlier attempt to settle may have been charged: see the ledger's statement";
 // Reports the reservations that are collected while they are open. Some runtimes lack it.
 const droppedReservations =
   globalThis.FinalizationRegistry &&
@@ -407,12 +149,10 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
   const isMap = estimates instanceof globalThis.Map;
   const entries: Array<[string, LedgerEstimate]> = isMap ? [...estimates] : Object.entries(estimates);
   const names = entries.flatMap(([, estimate]) => Object.keys(estimate));
-  const unknown = names.find((name) => !["by", "min", "max"].includes(name));
-  if (unknown !== undefined) throw new RangeError(`an estimate has only by, min and max, not ${unknown}`);
-  within("the number of ledgers", entries.length, 1, ledgersMax);
-  if (!isMap && entries.length > 1 && entries.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
-    throw new RangeError("an object does not keep the order of ids that are whole numbers: pass a Map of estimates");
-  }
+  const unknown = names.find((name) => !["by", "min", "max", "per", "expiresIn"].includes(name));
+  if (unknown !== undefined)
+    throw new RangeError(`an estimate has only by, min, max, per and expiresIn, not ${unknown}`);
+  within("the number of ledgers", entries.length, 1, atomicCountMax);
   for (const [id, estimate] of entries) {
     // An object converts a missing ID, as in `{ [customer.id]: … }`, to this name.
     requireText("an id", !isMap && id === "undefined" ? undefined : id);
@@ -422,14 +162,11 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
 }
 
 /** The node would refuse these only after the work is done. */
-function checkedReservationOptions(
-  options: LedgerReservationOptions,
-  estimates: LedgerEstimate[],
-): LedgerReservationOptions {
-  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"], estimates);
-  const { key, waitSeconds } = options;
-  // False comes from `isWanted && 5`, and means no wait.
-  if ((waitSeconds as unknown) !== false && !Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
+function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
+  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"]);
+  const { key, waitSeconds, atomic = true } = options;
+  if (!atomic) throw new RangeError("every reservation is atomic: give the ledgers one tag, or nest one call for each");
+  if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
     throw new RangeError("waitSeconds is a whole number");
   }
   if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
@@ -437,13 +174,7 @@ function checkedReservationOptions(
       `the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`,
     );
   }
-  // No copy: a caller may learn the key during the work.
-  return options;
-}
-
-/** A copy of another class's object would lack its methods. */
-function plainCopy(change: object): object {
-  return change?.constructor === Object ? { ...change } : change;
+  return { ...options };
 }
 
 /** A view, as the caller may use its own object again. It may also empty a list for that. */
@@ -463,59 +194,46 @@ function unchangeable(value: unknown): unknown {
   });
 }
 
-/** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
-class _HeldLedger extends Entity<unknown> {
-  prepare(command: "reserve" | "settle" | "release", body: object, key?: string): Prepared<Receipt<unknown>> {
-    return this._prepareCommand(command, body, { key }, []);
-  }
-
-  settle(body: unknown, options: SendOptions): Promise<Receipt<LedgerSettleReply>> {
-    return this._send("settle", body, options, [], true);
-  }
-}
-
 /** The holds of one paid call. */
 export class LedgerReservation {
   /** New for each reservation, so that an attempt that fails does not end the holds of another. */
-  readonly name: string = "";
+  readonly name: string;
   /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
   also: LedgerAlso[] = [];
   note?: string;
   /** Once it is settled: the first ledger's receipt. */
   receipt?: Receipt<LedgerSettleReply> = undefined;
-  protected _id = "";
+  private readonly _id = randomHex().slice(0, 20);
   private readonly _firstAlso = this.also;
-  private readonly _firstKey: string | undefined;
   /** Whether changes are refused. */
   private _hasEnded = false;
-  private _isInBlock = false;
   private _state: _ReservationState = "open";
   private _cost: _Cost | undefined = undefined;
   private _failure: unknown = undefined;
-  private _settlement: _Settlement | undefined = undefined;
-  private _toFence: string[] = [];
-  protected readonly _mayBeHeld = new globalThis.Set<string>();
+  private _settlement: _Request | undefined = undefined;
+  private _settlingSince = Infinity;
+  private _lateAt = Infinity;
+  private readonly _standings = new globalThis.Map<string, LedgerStanding>();
+  private readonly _mayBeHeld = new globalThis.Set<string>();
 
-  /** @internal */
-  constructor(
-    protected readonly _cluster: Cluster,
-    protected _estimates: globalThis.Map<string, LedgerEstimate>,
-    protected readonly _options: LedgerReservationOptions,
+  private constructor(
+    private readonly _caller: _Caller,
+    private readonly _estimates: globalThis.Map<string, LedgerEstimate>,
+    private readonly _options: LedgerReservationOptions,
   ) {
     this.note = _options.note;
-    this._firstKey = _options.key;
-    this._beginAttempt(this._firstLedger(), this._payment());
+    this.name = holdName(_options.key, this._id, _estimates);
   }
 
   /** @internal */
   static _open(
-    cluster: Cluster,
+    { _caller }: Cluster,
     estimates: _Estimates,
     options: LedgerReservationOptions,
-    type: typeof LedgerReservation,
+    surplus: unknown[],
   ): Promise<LedgerReservation> {
-    const checked = checkedEstimates(estimates);
-    const hold = new type(cluster, checked, checkedReservationOptions(options, [...checked.values()]));
+    checkSurplus(surplus);
+    const hold = new LedgerReservation(_caller, checkedEstimates(estimates), checkedReservationOptions(options));
     const guarded = new globalThis.Proxy(hold, {
       get: (_, name) => hold._read(name),
       set: (_, name, value) => hold._assign(name, value),
@@ -529,9 +247,8 @@ export class LedgerReservation {
         await hold._reserve().finally(stopListening);
         if (signal?.aborted) throw signal.reason;
         if (hold._state === "open") {
-          const { openReservations } = cluster._caller;
-          openReservations.set(hold._id, hold._warning(""));
-          droppedReservations?.register(hold, [openReservations, hold._id], hold._mayBeHeld);
+          _caller.openReservations.set(hold._id, hold._warning(""));
+          droppedReservations?.register(hold, [_caller.openReservations, hold._id], hold._mayBeHeld);
         }
         resolve(guarded);
       });
@@ -539,9 +256,21 @@ export class LedgerReservation {
     });
   }
 
-  /** A caller may use its options again for another call, or set the key only during the work. */
-  protected _key(): string | undefined {
-    return this._firstKey ?? this._options.key;
+  /** @internal */
+  static async _run<Result>(
+    cluster: Cluster,
+    estimates: _Estimates,
+    work: (hold: LedgerReservation) => Result | Promise<Result>,
+    options: LedgerReservationOptions,
+    surplus: unknown[],
+  ): Promise<Result> {
+    if (typeof work !== "function") {
+      throw new TypeError("the second argument of reserve() is the work, a function; nothing was sent");
+    }
+    const hold = await LedgerReservation._open(cluster, estimates, options, surplus);
+    const result = await hold._releaseIfFails(() => work(hold));
+    if (hold._state === "open" || hold._state === "settling") await hold.settle();
+    return result;
   }
 
   private _read(name: string | symbol): unknown {
@@ -549,7 +278,6 @@ export class LedgerReservation {
     return this._hasEnded && (name === "cost" || name === "also") ? unchangeable(value) : value;
   }
 
-  /** In `reserve`, callers may add members of their own, even ones that hide `state`, `settle` or `release`. */
   private _assign(name: string | symbol, value: unknown): boolean {
     const isEmpty = Array.isArray(value) && value.length === 0;
     const isChange = name === "cost" || name === "note" || (name === "also" && !isEmpty);
@@ -560,12 +288,9 @@ export class LedgerReservation {
     }
     // An exception has ended the work. Another one, from the caller's `finally`, would hide it.
     if (isChange && (this._state === "releasing" || this._state === "released")) this._warn(tooLate);
-    if (typeof name === "string" && !(name in this)) {
-      const [subject, rest] = [`the reservation's member “${name}”`, "has no effect; set cost, note or also"];
-      if (!this._isInBlock) throw new TypeError(`${subject} ${rest}`);
-      warnOnce(subject, rest);
+    if (typeof name === "string" && !(name in this && name !== "state")) {
+      throw new TypeError(`the reservation's member “${name}” would have no effect; set cost, note or also`);
     }
-    if (name === "state") Object.defineProperty(this, name, { writable: true, enumerable: true, configurable: true });
     return globalThis.Reflect.set(this, name, value);
   }
 
@@ -580,7 +305,13 @@ export class LedgerReservation {
     return this._state;
   }
 
-  /** The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate. */
+  /** What remains of this ledger's limit, and when its window ends. */
+  get(id: string): LedgerStanding {
+    if (!this._estimates.has(`${id}`)) throw new RangeError(`nothing is reserved on “${id}”`);
+    return this._standings.get(`${id}`) ?? {};
+  }
+
+  /** The real amount, without a sign: one for all ledgers, or one for each by its id. */
   get cost(): number | Record<string, number> | undefined {
     return this._cost;
   }
@@ -592,15 +323,12 @@ export class LedgerReservation {
     this._cost = plain;
   }
 
-  /** Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again. */
+  /** Charges `cost`, once. After OutcomeUnknown, the client keeps sending it, and a further call waits for it. */
   settle(): Promise<void> {
     if (this._state === "releasing" || this._state === "released") {
       return Promise.reject(new TypeError(`the reservation is ${this._state}, so nothing is charged: reserve again`));
     }
-    if (this._state === "open") {
-      this._state = "settling";
-      this._end();
-    }
+    if (this._state === "open") this._beginSettling();
     return this._complete(this._settle());
   }
 
@@ -614,25 +342,33 @@ export class LedgerReservation {
     return this._beginReleasing();
   }
 
+  private _beginSettling(): void {
+    try {
+      if (this._cost === undefined) throw new TypeError(noCost);
+      const shared = {
+        hold: this.name,
+        note: storableNote(this.note),
+        strict: this._options.strict ? true : undefined,
+      };
+      const also = [...this.also];
+      const bodies = this._amounts(this._cost).map((by, place) => ({
+        ...shared,
+        by,
+        also: place === 0 && also.length > 0 ? also : undefined,
+      }));
+      const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : undefined;
+      this._settlement = { ...this._request("settle", bodies, this._settlementKey(), wait), isUrgent: true };
+      this._state = "settling";
+      this._settlingSince = now();
+    } catch (error) {
+      this._fail(error);
+    }
+    this._end();
+  }
+
   private _beginReleasing(): Promise<void> {
     if (this._state === "open") this._state = "releasing";
     return this._complete(this._release());
-  }
-
-  /** @internal */
-  async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
-    this._isInBlock = true;
-    const { result, hasWaited } = await this._releaseIfFails(() => observeWork(() => work(this)));
-    const paysEstimate = this._state === "open" && this._cost === undefined;
-    if (paysEstimate && isUnstartedGenerator(work, result, hasWaited)) {
-      await Promise.allSettled([this._beginReleasing()]);
-      this._warn(unreadStream);
-      throw new TypeError(unreadStream);
-    }
-    if (paysEstimate && isGenerator(result)) warnOnce("the work returned a generator", chargedInAdvance);
-    if (paysEstimate && isStream(result)) warnOnce("the work returned a stream", chargedInAdvance);
-    if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
-    return result;
   }
 
   private async _releaseIfFails<Result>(step: () => Result | Promise<Result>): Promise<Result> {
@@ -646,7 +382,7 @@ export class LedgerReservation {
 
   /** Lets `close` wait for the step. Its failure is logged, so it need not end the process if nobody awaits it. */
   private _complete(step: Promise<void>): Promise<void> {
-    const { endings, openReservations } = this._cluster._caller;
+    const { endings, openReservations } = this._caller;
     openReservations.delete(this._id);
     droppedReservations?.unregister(this._mayBeHeld);
     const forget = () => endings.delete(step);
@@ -655,298 +391,234 @@ export class LedgerReservation {
     return step;
   }
 
-  protected _warn(error: unknown): void {
+  private _fail(error: unknown): void {
+    this._state = "failed";
+    this._failure = error;
+    this._warn(error);
+  }
+
+  private _warn(error: unknown): void {
     console.warn(this._warning(error));
   }
 
   private _warning(error: unknown): string {
-    const ledgers = [...this._estimates.keys()].join(", ");
-    return `holdfast: the reservation ${this.name} on ${ledgers} is left in the state ${this._state}: ${error}`;
+    return `holdfast: the reservation ${this.name} on ${this._ids.join(", ")} is left in the state ${this._state}: ${error}`;
+  }
+
+  private get _ids(): [string, ...string[]] {
+    return [...this._estimates.keys()] as [string, ...string[]];
   }
 
   /** What each ledger is charged, with the sign of its estimate. */
-  private _amounts(cost: _Cost | undefined): _Amounts {
+  private _amounts(cost: _Cost | undefined): Array<number | bigint> {
     const isById = Object.prototype.toString.call(cost) === "[object Object]";
-    const ids = [...this._estimates.keys()];
     const costs = new globalThis.Map<string, unknown>(
-      isById ? Object.entries(cost ?? {}) : ids.map((id) => [id, cost]),
+      isById ? Object.entries(cost ?? {}) : this._ids.map((id) => [id, cost]),
     );
-    for (const [id, amount] of costs) {
-      const estimate = this._estimates.get(id);
-      if (!estimate) throw new RangeError(`nothing is reserved on “${id}”`);
-      if (!(typeof amount === "bigint" || Number.isSafeInteger(amount)) || Number(amount) < 0) {
-        throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
-      }
-      if (this._options.strict && (amount as number) > (estimate.by < 0 ? -estimate.by : estimate.by)) {
-        throw new RangeError(`the cost ${amount} is above the estimate for “${id}”, and the reservation is strict`);
-      }
+    for (const id of costs.keys()) this.get(id);
+    const missing = this._ids.filter((id) => !costs.has(id));
+    if (missing.length > 0)
+      throw new RangeError(`the costs must name every ledger, and lack “${missing.join("”, “")}”`);
+    const estimates = [...this._estimates.values()];
+    const sizes = new globalThis.Set(estimates.map(({ by }) => Math.abs(Number(by))));
+    // A number of tokens must not be charged as a number of calls.
+    if (cost && !isById && sizes.size > 1 && estimates.some(({ per, expiresIn }) => per || expiresIn)) {
+      throw new RangeError("the estimates of these limits differ, so give each ledger its own cost, in an object");
     }
     return [...this._estimates].map(([id, { by }]) => {
-      const amount = costs.get(id) as number | bigint | undefined;
-      if (amount === undefined) return { id, by };
-      return { id, by: by < 0 ? -amount : amount };
+      const amount = costs.get(id) as number;
+      if (!(typeof amount === "bigint" || Number.isSafeInteger(amount)) || amount < 0) {
+        throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
+      }
+      if (this._options.strict && amount > (by < 0 ? -by : by)) {
+        throw new RangeError(`the cost ${amount} is above the estimate for “${id}”, and the reservation is strict`);
+      }
+      return by < 0 ? -amount : amount;
     });
   }
 
-  protected _ledger(id: string): _HeldLedger {
-    return new _HeldLedger(this._cluster, "ledger", id);
-  }
+  // Requests
 
   /** It has no time, so it is sent at any age. That is safe, because a hold ends only once. */
-  protected _stepKey(step: string): string {
+  private _stepKey(step: string): string {
     return `${keyMark}${step}:${this._id}`;
   }
 
-  protected _settlementKey(): string {
-    const key = this._key();
-    return key === undefined ? this._stepKey("settle") : `settle:${key}`;
+  private _settlementKey(): string {
+    return this._options.key === undefined ? this._stepKey("settle") : `settle:${this._options.key}`;
   }
 
-  private _payment(): _Payment | undefined {
-    const key = this._key();
-    return key === undefined ? undefined : new _Payment(this._cluster._caller, key, this._estimates);
+  private _command(name: string, key: string | undefined, id = this._ids[0]): _Command {
+    return { kind: "ledger", id, name, key, mayHaveHappened: false };
   }
 
-  private _firstLedger(): string {
-    return this._estimates.keys().next().value as string;
-  }
-
-  protected _beginAttempt(first: string, payment: _Payment | undefined): void {
-    const entries = [...this._estimates];
-    this._estimates = new globalThis.Map([...entries.filter(([id]) => id === first), ...entries]);
-    this._id = randomHex().slice(0, 20);
-    // The name is read-only for callers, who see only that of the last attempt.
-    Object.assign(this, { name: payment?.holdName(this._id, first) ?? this._id });
-  }
-
-  private async _reserve(): Promise<void> {
-    if (await this._holdUnlessPaid()) return;
-    this._state = "duplicate";
-    await Promise.allSettled([this._release()]);
-  }
-
-  /** Returns true once all holds are known to be live, and false if the call is paid already. */
-  protected async _holdUnlessPaid(): Promise<boolean> {
-    const payment = this._payment();
-    // Even without a key, because the caller may set one during the work.
-    this._toFence = await ledgersToFence(this._cluster._caller, [...this._estimates.keys()]);
-    let renewals = 0;
-    let reorderings = 0;
-    for (;;) {
-      const first = this._firstLedger();
-      // A hold starts after its request is sent, so this needs no comparison with a node's clock.
-      const liveUntil = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
-      let replies: _ReserveReplies;
-      try {
-        replies = await this._reserveOnAll(this._stepKey(`reserve-${renewals}`));
-      } catch (error) {
-        if (!(mayBePaid(error) && payment)) throw error;
-        if (await payment.isMade(first)) return false;
-        if (await this._changeGroup(payment)) continue;
-        throw error;
-      }
-      if (payment) {
-        const ordersDiffer = (await payment.firstLedgersInUse(replies)).some((id) => id !== first);
-        // The key is looked up last: a settlement that comes after that finds these holds, and ends them.
-        if (await payment.isMade(first)) return false;
-        if (ordersDiffer && reorderings < reorderingsMax) {
-          reorderings += 1;
-          await this._followOtherAttempts(payment, replies);
-          continue;
-        }
-        if (await this._changeGroup(payment)) continue;
-        // Two attempts that settle on different ledgers would both apply the changes in `also`.
-        if (ordersDiffer && reorderings > reorderingsMax) {
-          throw new NotCommitted(0, { code: "unavailable", message: differentOrders, id: first });
-        }
-        if (ordersDiffer) {
-          await this._endAttempts(payment.attemptsElsewhere(first));
-          // Another attempt may have ended this one in the same way, so it renews its holds and looks again.
-          reorderings += 1;
-          renewals += 1;
-          continue;
-        }
-      }
-      if (now() < liveUntil) return true;
-      if (renewals >= renewalsMax) throw new NotCommitted(0, { code: "timed-out", message: ranOut, id: first });
-      // Reserving again extends a live hold, and checks the limits for one that has expired.
-      renewals += 1;
-    }
-  }
-
-  /** Begins a new attempt if this one shares its group with another call. That happens at most once. */
-  private async _changeGroup(payment: _Payment): Promise<boolean> {
-    if (this.name.startsWith(payment.prefix)) return false;
-    await this._release();
-    this._beginAttempt(this._firstLedger(), payment);
-    return true;
-  }
-
-  /** Overlapping attempts must settle on the same ledger, whose key then admits only one of them. */
-  private async _followOtherAttempts(payment: _Payment, replies: _ReserveReplies): Promise<void> {
-    await this._release();
-    // The others may have withdrawn too. Then all of them choose the same ledger.
-    const [first] = await payment.firstLedgersInUse(replies);
-    this._beginAttempt(first ?? payment.defaultFirstLedger(), payment);
-  }
-
-  /**
-   * Releases the holds of attempts that do not follow, as they may have died. They then cannot settle.
-   *
-   * Each one's first ledger comes first, because the attempt must stay visible for as long as it can settle.
-   */
-  private async _endAttempts(attempts: Array<[hold: string, first: string]>): Promise<void> {
-    for (const [hold, first] of attempts) {
-      for (const ids of [[first], [...this._estimates.keys()].filter((id) => id !== first)]) {
-        const requests = ids.map((id) => this._ledger(id).prepare("release", { hold }));
-        const results = await performBatch(this._cluster._caller, requests, undefined, true);
-        const error = results.find((each) => each instanceof HoldfastError && !(each instanceof Refused));
-        if (error) throw error;
-      }
-    }
-  }
-
-  protected async _isPaid(ifUnknown = false): Promise<boolean> {
-    return this._payment()?.isMade(this._firstLedger()) ?? ifUnknown;
-  }
-
-  private _releaseIn(id: string): number | undefined {
-    const { releaseIn, strict } = this._options;
-    if (!strict || id === this._firstLedger()) return releaseIn;
-    return Math.min(Number(releaseIn ?? releaseInDefault) + deliverySeconds, releaseInMax);
-  }
-
-  /** First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused. */
-  private async _reserveOnAll(key: string): Promise<_ReserveReplies> {
-    const since = (id: string) => this._cluster._caller.refusingSince.get(id) ?? Infinity;
-    const ids = [...this._estimates.keys()];
-    const refusing = ids.filter((id) => since(id) < Infinity).sort((one, other) => since(one) - since(other));
-    const note = storableNote(this.note);
-    const replies: _ReserveReplies = new globalThis.Map();
-    for (const part of [...refusing.map((id) => [id]), ids.filter((id) => !refusing.includes(id))]) {
-      for (const [id, reply] of await this._reserveOn(part, key, note)) replies.set(id, reply);
-    }
-    return replies;
-  }
-
-  private async _reserveOn(ids: string[], key: string, note: string | undefined): Promise<_ReserveReplies> {
-    const { refusingSince } = this._cluster._caller;
-    const requests = ids.map((id) => {
-      const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note };
-      return this._ledger(id).prepare("reserve", body, key);
-    });
-    const replies: _ReserveReplies = new globalThis.Map();
-    const results = await performBatch(this._cluster._caller, requests, undefined, this._mayBeHeld.size > 0);
-    let firstError: HoldfastError | undefined;
-    for (const [place, id] of ids.entries()) {
-      const result = results[place];
-      const hasFailed = result instanceof HoldfastError;
-      if (!hasFailed || result instanceof OutcomeUnknown) this._mayBeHeld.add(id);
-      if (!hasFailed) refusingSince.delete(id);
-      if (!hasFailed) replies.set(id, result?.reply as LedgerReserveReply);
-      if (result instanceof Refused && !refusingSince.has(id)) refusingSince.set(id, now());
-      if (refusingSince.size > refusingMax) forgetOldest(refusingSince);
-      if (hasFailed && !firstError) {
-        result.details.id = id;
-        firstError = result;
-      }
-    }
-    if (firstError) throw firstError;
-    return replies;
-  }
-
-  private async _settle(): Promise<void> {
-    try {
-      if (this._state === "settling") await this._sendSettlement();
-    } catch (error) {
-      // Otherwise a call at the same time has got the answer.
-      if (this._state === "settling") this._noteFailure(error);
-      if (this._state === "settling") throw error;
-    }
-    if (this._state !== "settled") await Promise.allSettled([this._release()]);
-    if (this._state === "failed") throw this._failure;
-    if (this._state === "settled" && this._cost === undefined) this._reportMisspeltCost();
-  }
-
-  /** Only after the charge, as an earlier error would release the holds of finished work. */
-  private _reportMisspeltCost(): void {
-    // Its own letters in another order or number, as in “cots” or “costs”.
-    const name = Object.keys(this).find((each) => /^c[ost]{2,4}$/i.test(each));
-    if (name === undefined) return;
-    const error = new TypeError(`the estimate was charged, as “${name}” has no effect: set “cost”`);
-    this._warn(error);
-    throw error;
-  }
-
-  private async _sendSettlement(): Promise<void> {
-    this._settlement ??= this._newSettlement(
-      this._amounts(this._cost ?? {}),
-      { hold: this.name, note: storableNote(this.note), strict: this._options.strict ? true : undefined },
-      [...this.also].map(plainCopy),
-    );
-    try {
-      this.receipt = await this._settlement();
-      this._state = "settled";
-      if (this.receipt.unfinished) this._warn(this.receipt.unfinished);
-    } catch (error) {
-      if (!(error instanceof HoldfastError && (await this._hasAnotherPaid(error)))) throw error;
-      // Otherwise a call at the same time has got the answer.
-      if (this._state !== "settling") return;
-      this._state = "duplicate";
-      this._warn("another attempt has paid for its key, so this one's work is not charged");
-    }
-  }
-
-  /** Whether a settlement has got this error because another reservation has paid for the key. */
-  protected async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
-    // A node says so as soon as another settlement is under way, which may yet be lost or refused.
-    if (error.code === "request-id-conflict" || (error.code === "erased" && hasTag(this._firstLedger()))) {
-      if (await this._isPaid(true)) return true;
-      throw new NotCommitted(error.status, { code: error.code, message: otherAttemptFailed });
-    }
-    // An attempt with another first ledger may have paid, and so ended this one's holds.
-    if (error instanceof Refused && this._estimates.size > 1) {
-      return this._isPaid().catch((other) => Promise.reject(other instanceof NotCommitted ? other : error));
-    }
-    return error.code === "erased";
-  }
-
-  protected _newSettlement([first, ...others]: _Amounts, shared: object, changes: object[]): _Settlement {
-    if (!first) throw new RangeError("a reservation needs a ledger");
-    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...changes];
-    const options = { key: this._settlementKey(), waitSeconds: this._waitFor(also) };
-    let unfenced = this._toFence.filter((id) => id !== first.id);
-    const payment = unfenced.length > 0 && this._payment();
-    return async () => {
-      if (payment) await fence(this._cluster._caller, unfenced, options.key, payment);
-      unfenced = [];
-      return this._ledger(first.id).settle({ ...shared, by: first.by, also }, options);
+  /** One ledger needs no tag, so it gets a plain command. */
+  private _request(command: string, bodies: object[], key: string, wait?: number): _Request {
+    const ids = this._ids;
+    const isAtomic = ids.length > 1;
+    const commands = ids.map((id, place) => ({ id, command, payload: bodies[place] }));
+    return {
+      method: "POST",
+      path:
+        (isAtomic ? "/v1/atomic" : `/v1/entities/ledger/${encodeURIComponent(ids[0])}/${command}`) + search({ wait }),
+      member: isAtomic ? "results" : "receipt",
+      body: encoded(isAtomic ? { kind: "ledger", commands } : bodies[0]),
+      fields: { "Idempotency-Key": key, ...(this._options.key && { "Settlement-Key": this._settlementKey() }) },
+      waitMilliseconds: 1_000 * (wait ?? 0),
+      isQuick: !wait,
     };
   }
 
-  protected _waitFor(also: object[]): number | undefined {
-    const seconds = this._options.waitSeconds ?? 10;
-    return also.length > 0 && seconds > 0 ? seconds : undefined;
+  private async _perform(name: string, request: _Request, deadline?: number): Promise<_Step> {
+    const command = this._command(name, request.fields?.["Idempotency-Key"]);
+    try {
+      const document = await this._caller.perform<_Replied & _Step & { results?: _Replied[] }>(
+        request,
+        command,
+        deadline,
+      );
+      const { results: answers = [document], replayed, payment } = document;
+      this._noteStandings(answers);
+      return { answers, replayed, payment };
+    } catch (error) {
+      if (error instanceof Refused) error.details.id ??= command.id;
+      throw error instanceof OutcomeUnknown ? this._unknown(error, error.message) : error;
+    }
   }
 
-  private _noteFailure(error: unknown): void {
-    if (!(error instanceof OutcomeUnknown || error instanceof NotCommitted)) {
-      this._state = "failed";
+  /** A retry of the call needs the call's key, and not that of a step. */
+  private _unknown({ status, details }: HoldfastError, message: string): OutcomeUnknown {
+    return new OutcomeUnknown(status, { ...details, message }, this._options.key ?? "");
+  }
+
+  private _noteStandings(answers: Array<_Replied | HoldfastError>): void {
+    for (const [place, [id, estimate]] of [...this._estimates].entries()) {
+      const answer = answers[place];
+      if (!answer || answer instanceof HoldfastError) continue;
+      this._standings.set(id, { remaining: remainingOf(estimate, answer.reply), expiresIn: answer.expiresIn });
+    }
+  }
+
+  private async _reserve(): Promise<void> {
+    this._caller.resender.requireRoom();
+    if (await this._holdUnlessPaid()) return;
+    this._state = "duplicate";
+    await Promise.allSettled([this._release()]);
+    const texts = this._ids.map((id) => encoded({ kind: "ledger", id, query: "balance" }));
+    const queries = texts.map((_text) => ({ _text, _result: (answer: _Replied) => answer }));
+    this._noteStandings(await performBatch(this._caller, queries));
+  }
+
+  private _isPaid(payment: _PaymentOutcome | undefined): Promise<boolean> {
+    return isPaid(this._caller, this._options.key, this._ids, payment);
+  }
+
+  /** Returns true once all holds are known to be live, and false if the call is paid already. */
+  private async _holdUnlessPaid(): Promise<boolean> {
+    const shared = { hold: this.name, releaseIn: this._options.releaseIn, note: storableNote(this.note) };
+    const bodies = [...this._estimates.values()].map((estimate) => ({ ...estimate, ...shared }));
+    const milliseconds = 1_000 * Number(shared.releaseIn ?? releaseInDefault);
+    // Reserving again extends a live hold, and checks the limits for one that has expired.
+    for (let renewals = 0; renewals <= renewalsMax; renewals++) {
+      const request = {
+        ...this._request("reserve", bodies, this._stepKey(`reserve-${renewals}`)),
+        isUrgent: renewals > 0,
+      };
+      // A hold starts after its request is sent, so this needs no comparison with a node's clock.
+      const began = now();
+      for (const id of this._ids) this._mayBeHeld.add(id);
+      let step: _Step;
+      try {
+        step = await this._perform("reserve", request);
+      } catch (error) {
+        if (!(error instanceof HoldfastError)) throw error;
+        if (renewals === 0 && !(error instanceof OutcomeUnknown) && error.status !== 200) this._mayBeHeld.clear();
+        if (["refused", "keys-full"].includes(error.code) && (await this._isPaid(error.details.payment))) return false;
+        throw error;
+      }
+      if (await this._isPaid(step.payment)) return false;
+      this._lateAt = now() + milliseconds + 1_000 * lateSeconds;
+      if (now() < began + milliseconds) return true;
+    }
+    throw new NotCommitted(0, { code: "timed-out", message: ranOut });
+  }
+
+  /** `milliseconds`: the time for its attempts, apart from the wait for transfers. */
+  private async _settle(milliseconds = Infinity): Promise<void> {
+    const { resender } = this._caller;
+    const isDue = this._state === "settling" || (this._state === "settled" && this._failure instanceof OutcomeUnknown);
+    const unanswered = isDue && this._settlement && (await this._sendSettlement(this._settlement, milliseconds));
+    const description = `${this._options.key ?? this.name} on ${this._ids.join(", ")}, as ${this._id}`;
+    if (unanswered && this._state === "settling") {
+      if (now() < this._lateAt) {
+        const error = this._unknown(unanswered, `${resent}: ${unanswered.message}`);
+        if (!resender.steps.has(description)) {
+          this._warn(error);
+          resender.add(description, (milliseconds) => this._settle(milliseconds));
+        }
+        throw error;
+      }
+      this._fail(this._unknown(unanswered, `the settlement has had no response, and is now too late; ${mayBeCharged}`));
+    }
+    resender.steps.delete(description);
+    if (this._state !== "settled") await Promise.allSettled([this._release()]);
+    if (this._failure) throw this._failure;
+  }
+
+  /** Returns the error if the settlement has to be repeated. A call at the same time may end it meanwhile. */
+  private async _sendSettlement(request: _Request, milliseconds: number): Promise<HoldfastError | undefined> {
+    try {
+      const step = await this._perform("settle", request, now() + milliseconds + (request.waitMilliseconds ?? 0));
+      const answer = step.answers[0] as _Replied;
+      this.receipt = receiptOf(answer, step.replayed, this._estimates.get(this._ids[0]));
+      const command = this._command("settle", this._options.key);
+      this._failure = request.waitMilliseconds ? unfinishedOf(this._caller, command, answer, this.receipt) : undefined;
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      // With this status, only the reply is unusable.
+      if (error.status !== 200) return this._noteFailure(error);
       this._failure = error;
     }
-    this._warn(error);
+    this._state = "settled";
+    if (this._failure) this._warn(this._failure);
+    return undefined;
   }
 
-  protected async _release(): Promise<void> {
+  private async _noteFailure(cause: HoldfastError): Promise<HoldfastError | undefined> {
+    const found =
+      cause.code === "request-id-conflict" && (await this._isPaid(cause.details.payment).catch((each) => each));
+    // A node reports a conflict as soon as another settlement is under way, which may yet be lost or refused.
+    if (cause.code === "request-id-conflict" && !found) return cause;
+    const error = found instanceof HoldfastError ? found : cause;
+    if (error instanceof OutcomeUnknown || error instanceof NotCommitted || this._state !== "settling") return error;
+    const isForgotten = this._options.key === undefined && now() > this._settlingSince + 1_000 * keySeconds;
+    if (found === true) {
+      this._state = "duplicate";
+      this._warn("another attempt has paid for its key, so this one's work is not charged");
+    } else if (error instanceof Refused && isForgotten) {
+      // The shard has forgotten the generated key, so it may be this very settlement that has ended the hold.
+      this._fail(new OutcomeUnknown(504, { code: "key-expired", message: `${error.message}; ${mayBeCharged}` }, ""));
+    } else {
+      this._fail(error);
+    }
+    return undefined;
+  }
+
+  /** Releases each hold by itself, because one may be gone already, as after an erasure. */
+  private async _release(): Promise<void> {
     const ids = [...this._mayBeHeld];
     const key = this._stepKey("release");
-    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, key));
-    const results = await performBatch(this._cluster._caller, requests, undefined, true);
+    const requests = ids.map((id) => ({
+      _text: encoded({ kind: "ledger", id, command: "release", payload: { hold: this.name }, key }),
+      _result: () => undefined,
+      _command: this._command("release", key, id),
+    }));
+    const results = await performBatch(this._caller, requests, undefined, true);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
       const result = results[place];
-      // These two mean that the hold is gone.
-      if (result instanceof HoldfastError && !["refused", "erased"].includes(result.code)) firstError ??= result;
+      // These mean that the hold is gone.
+      if (result && result.status !== 200 && !["refused", "erased"].includes(result.code)) firstError ??= result;
       else this._mayBeHeld.delete(id);
     }
     if (this._mayBeHeld.size > 0) {
@@ -955,151 +627,6 @@ export class LedgerReservation {
     }
     if (this._state === "releasing") this._state = "released";
   }
-}
-
-/** Whether a reservation can fail with this error although its call has been paid. */
-function mayBePaid(error: unknown): error is HoldfastError {
-  return error instanceof HoldfastError && ["refused", "keys-full"].includes(error.code);
-}
-
-// Reserves on all ledgers in one atomic request, and settles or releases in another.
-
-/** Has the states of any reservation, and replaces its requests. */
-class _AtomicReservation extends LedgerReservation {
-  protected override _beginAttempt(first: string, payment: _Payment | undefined): void {
-    super._beginAttempt(first, undefined);
-    // The caller may set the key only during the work, and the name must still show the ledgers and their signs.
-    const naming = payment ?? new _Payment(this._cluster._caller, this._id, this._estimates);
-    Object.assign(this, { name: naming.holdName(this._id, undefined) });
-  }
-
-  /** Every ledger stores the key, so none is charged twice, whichever other ledgers an attempt lists. */
-  private _paymentCheck(): _PaymentCheck | undefined {
-    return this._key() === undefined ? undefined : { settlementKey: this._settlementKey() };
-  }
-
-  protected override async _holdUnlessPaid(): Promise<boolean> {
-    const shared = { hold: this.name, releaseIn: this._options.releaseIn, note: storableNote(this.note) };
-    const commands = [...this._estimates].map(([id, estimate]) =>
-      this._ledger(id).prepare("reserve", { ...estimate, ...shared }),
-    );
-    for (let renewals = 0; renewals <= renewalsMax; renewals++) {
-      const liveUntil = now() + 1000 * Number(shared.releaseIn ?? releaseInDefault);
-      for (const id of this._estimates.keys()) this._mayBeHeld.add(id);
-      const check = this._paymentCheck();
-      try {
-        const options = { key: this._stepKey(`reserve-${renewals}`) };
-        await performAtomic(this._cluster._caller, commands, options, renewals > 0, check);
-      } catch (error) {
-        if (renewals === 0 && !(error instanceof OutcomeUnknown)) this._mayBeHeld.clear();
-        if (mayBePaid(error) && (await this._showsPaid(error.details.payment))) return false;
-        throw error;
-      }
-      if (await this._showsPaid(check?.payment)) return false;
-      if (now() < liveUntil) return true;
-    }
-    throw new NotCommitted(0, { code: "timed-out", message: ranOut });
-  }
-
-  /** Follows the node's decision. There is none if a lookup has failed, or a stored reply names no call. */
-  private async _showsPaid(payment: _PaymentOutcome | undefined): Promise<boolean> {
-    const key = this._key();
-    if (!payment || key === undefined) return this._isPaid();
-    if (payment.outcome === "other-call") throw keyPaidAnotherCall(key, `${payment.id}`);
-    if (payment.outcome === "refused") throw keyUsedUp(key, `${payment.id}`);
-    return payment.outcome === "paid";
-  }
-
-  protected override async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
-    const { payment } = error.details;
-    const isDecided = payment?.outcome === "paid" || (payment?.outcome === "other-call" && !(error instanceof Refused));
-    return isDecided ? this._showsPaid(payment) : super._hasAnotherPaid(error);
-  }
-
-  protected override async _isPaid(ifUnknown = false): Promise<boolean> {
-    const key = this._key();
-    if (key === undefined) return ifUnknown;
-    const paid = await this._ledgersPaid(key);
-    const [first] = paid;
-    if (first === undefined) return false;
-    const payment = new _Payment(this._cluster._caller, key, this._estimates);
-    // The key alone does not show which call has paid. Any ledger that still has the event does.
-    for (const id of paid) {
-      const settled = await payment.settlementOn(id);
-      if (!settled) continue;
-      if (!payment.isSameCall(id, settled)) throw keyPaidAnotherCall(key, id);
-      return true;
-    }
-    throw keyWithoutHistory(key, first);
-  }
-
-  private async _ledgersPaid(key: string): Promise<string[]> {
-    const ids = [...this._estimates.keys()];
-    const results = await lookUpLedgers(this._cluster._caller, ids, this._settlementKey());
-    const paid = ids.filter((_, place) => {
-      const result = results[place];
-      if (keyIsUsed.includes(result instanceof HoldfastError ? result.code : result)) return true;
-      if (result instanceof HoldfastError) throw result;
-      return false;
-    });
-    const refusing = ids[results.indexOf("refused")];
-    if (paid.length === 0 && refusing !== undefined) throw keyUsedUp(key, refusing);
-    return paid;
-  }
-
-  protected override _newSettlement(amounts: _Amounts, shared: object, also: object[]): _Settlement {
-    const commands = amounts.map(({ id, by }, place) =>
-      this._ledger(id).prepare("settle", { ...shared, by, also: place === 0 ? also : undefined }),
-    );
-    const options = { key: this._settlementKey(), waitSeconds: this._waitFor(also) };
-    const check = this._paymentCheck();
-    return async () => {
-      const [receipt] = await performAtomic(this._cluster._caller, commands, options, true, check);
-      return receipt as Receipt<LedgerSettleReply>;
-    };
-  }
-
-  protected override async _release(): Promise<void> {
-    if (this._mayBeHeld.size === this._estimates.size) {
-      const commands = [...this._mayBeHeld].map((id) => this._ledger(id).prepare("release", { hold: this.name }));
-      try {
-        await performAtomic(this._cluster._caller, commands, { key: this._stepKey("release-all") }, true);
-        this._mayBeHeld.clear();
-      } catch (error) {
-        if (!(error instanceof HoldfastError && ["refused", "erased"].includes(error.code))) {
-          this._warn(error);
-          throw error;
-        }
-      }
-    }
-    // If one hold is gone, as after an erasure, the others must be released separately.
-    await super._release();
-  }
-}
-
-// Chooses how a reservation sends its requests.
-
-function openHolds(
-  cluster: Cluster,
-  estimates: _Estimates,
-  options: LedgerReservationOptions,
-  surplus: unknown[],
-): Promise<LedgerReservation> {
-  checkSurplus(surplus);
-  return LedgerReservation._open(cluster, estimates, options, options.atomic ? _AtomicReservation : LedgerReservation);
-}
-
-function runWithHolds<Result>(
-  cluster: Cluster,
-  estimates: _Estimates,
-  work: (hold: LedgerReservation) => Result | Promise<Result>,
-  options: LedgerReservationOptions,
-  surplus: unknown[],
-): Promise<Result> {
-  if (typeof work !== "function") {
-    return Promise.reject(new TypeError("the second argument of reserve() is the work, a function; nothing was sent"));
-  }
-  return openHolds(cluster, estimates, options, surplus).then((hold) => hold._run(work));
 }
 
 """###

@@ -3,14 +3,13 @@
 from ._async import AsyncClient, AsyncCounter, AsyncKind, AsyncLedger, key_of
 from ._async_reservations import AsyncLedgerReservation
 from ._entities import Kind
-from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+from ._errors import HoldfastError, IncompleteBatch, NotCommitted, OutcomeUnknown, Refused, Undelivered
 from ._printed import Client, Counter, Ledger
 from ._requests import NO_KEY
-from ._reservations import BlockingLedgerReservation, LedgerEstimate, LedgerReservation
+from ._reservations import BlockingLedgerReservation, LedgerEstimate, LedgerReservation, LedgerStanding
 from ._results import Aggregated, AggregatedGroup, Change, Erased, Listed, Prepared, Receipt, Recorded, Snapshot
 from ._schemas import (
     CounterAdd,
-    CounterAddRefusal,
     CounterEvent,
     CounterIncrement,
     CounterIncremented,
@@ -51,6 +50,9 @@ from ._schemas import (
     LedgerUndelivered,
     LedgerUndeliveredReply,
     LedgerUndeliveredReplyUndelivered,
+    LedgerWindow,
+    LedgerWindowEnded,
+    LedgerWindowStarted,
 )
 
 __all__ = [
@@ -67,7 +69,6 @@ __all__ = [
     "Client",
     "Counter",
     "CounterAdd",
-    "CounterAddRefusal",
     "CounterEvent",
     "CounterIncrement",
     "CounterIncremented",
@@ -76,6 +77,7 @@ __all__ = [
     "CounterState",
     "Erased",
     "HoldfastError",
+    "IncompleteBatch",
     "Kind",
     "Ledger",
     "LedgerAdd",
@@ -108,12 +110,16 @@ __all__ = [
     "LedgerSettle",
     "LedgerSettleReply",
     "LedgerSettled",
+    "LedgerStanding",
     "LedgerState",
     "LedgerStateHold",
     "LedgerStateUndelivered",
     "LedgerUndelivered",
     "LedgerUndeliveredReply",
     "LedgerUndeliveredReplyUndelivered",
+    "LedgerWindow",
+    "LedgerWindowEnded",
+    "LedgerWindowStarted",
     "Listed",
     "NotCommitted",
     "OutcomeUnknown",
@@ -122,5 +128,6 @@ __all__ = [
     "Recorded",
     "Refused",
     "Snapshot",
+    "Undelivered",
     "key_of",
 ]

@@ -51,9 +51,9 @@ class Connections:
         # The task that has opened each reservation.
         self.openers = weakref.WeakKeyDictionary[LedgerReservation, weakref.ref[asyncio.Task[Any]]]()
         self._timeout = caller._timeout
-        self._context = caller._context
+        self._context = caller._tls_context()
         self._tasks: set[asyncio.Task[Any]] = set()
-        self.sockets = {node.url: _Sockets(node.url, caller._context) for node in caller._nodes}
+        self.sockets = {node.url: _Sockets(node.url, self._context) for node in caller._nodes}
         self._sessions: list[aiohttp.ClientSession] = []
         self._lifetime: AsyncGenerator[None, None] | None = None
 
@@ -151,14 +151,15 @@ class AsyncCluster(_Caller):
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Waits for settlements and releases, and closes the connections. A later call opens new ones."""
+        """Waits for settlements and releases, and closes the connections. A later call opens new ones.
+
+        Raises `OutcomeUnknown` if some settlements still have no response after one timeout.
+        """
         await self._connect().close()
+        if self._resender.steps:
+            await asyncio.to_thread(self._resender.finish, self._timeout)
 
     close = aclose
-
-    def __getstate__(self) -> dict[str, Any]:
-        """A copy has no connections."""
-        return vars(self) | {"_by_loop": {}}
 
     def _connect(self) -> Connections:
         by_loop: dict[asyncio.AbstractEventLoop, Connections] = vars(self).setdefault("_by_loop", {})

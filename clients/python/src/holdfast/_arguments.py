@@ -11,10 +11,9 @@ import json
 import logging
 import math
 import numbers
-import re
 import uuid
-from datetime import date, datetime
-from typing import Any
+from datetime import date, datetime, timedelta
+from typing import Any, Literal
 from urllib.parse import urlencode, urlsplit
 
 from ._errors import HoldfastError
@@ -25,7 +24,9 @@ _log = logging.getLogger("holdfast")
 # The default of a parameter for which None does not mean that it was left out.
 _OMITTED: Any = ...
 
-_LIMIT_OR_TIME = re.compile("min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|(if)?revision")
+_Seconds = int | timedelta
+_Period = Literal["minute", "hour", "day", "month"]
+_TRANSFER_SECONDS = 10
 
 
 def _is_node_url(text: str) -> bool:
@@ -35,10 +36,27 @@ def _is_node_url(text: str) -> bool:
 
 def _plain_url(text: str) -> str:
     url = urlsplit(text)
-    plain = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path.rstrip('/')}"
     if "@" in url.netloc or url.query or url.fragment:
-        _log.warning("%s: a URL's user, password and parameters are not sent", plain)
-    return plain
+        raise ValueError("a node's URL has no user, password or parameters: pass a token as token=")
+    return f"{url.scheme}://{url.netloc}{url.path.rstrip('/')}"
+
+
+def _seconds(duration: Any) -> Any:
+    if not isinstance(duration, timedelta):
+        return duration
+    seconds = duration.total_seconds()
+    return int(seconds) if seconds.is_integer() else seconds
+
+
+def _wait_seconds(wait: int | None, has_transfers: bool) -> int | None:
+    """A transfer has not happened before its receiver has accepted it, so a call waits for that by default."""
+    wait = _seconds(wait)
+    _require_optional("wait", wait)
+    return _TRANSFER_SECONDS if wait is None and has_transfers else wait
+
+
+def _has_transfers(kind: str, body: object) -> bool:
+    return kind == "ledger" and isinstance(body, dict) and bool(body.get("also"))
 
 
 def _require(name: str, value: float, least: float, most: float) -> None:
@@ -62,7 +80,7 @@ def _required(name: str, value: object) -> object:
 
 
 def _optional_body(body: object) -> object:
-    """The body of a message without required fields. A node would ignore any other value, such as a time or a key."""
+    """The body of a message without required fields. Any other value is a misplaced option."""
     if body is None or isinstance(body, dict):
         return body
     raise HoldfastError(400, {"code": "malformed", "message": f"the body is a dict, not {body!r}; nothing was sent"})
@@ -92,8 +110,8 @@ def _whole_number(value: Any) -> int | None:
     return int(value) if is_number and math.isfinite(value) and value == int(value) else None
 
 
-def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> dict[str, object]:
-    """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name.
+def _amount_body(field: str, amount: object, body: object, **limits: object) -> dict[str, object]:
+    """The body of `add` or `set`. The caller passes either the amount or the whole body, which may be by name.
 
     A missing amount is sent as null for the node to reject, so that in a batch it fails only its own command.
     """
@@ -106,17 +124,17 @@ def _counter_body(field: str, amount: object, body: object, **limits: int | None
     for name, value in limits.items():
         if value is not None and fields.get(name) not in (None, value):
             raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
-    return fields | {name: value for name, value in limits.items() if value is not None}
+        if value is not None:
+            fields[name] = value
+    if "expiresIn" in fields:
+        fields["expiresIn"] = _seconds(fields["expiresIn"])
+    return fields
 
 
-def _increment(amount: object, body: object, **limits: int | None) -> tuple[str, object]:
-    """The command and the body for `increment`. Only `add` has limits, so a call with a limit sends that command."""
-    # A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped.
-    for name, value in _counter_body("by", amount, body).items():
-        if value is not None and _LIMIT_OR_TIME.fullmatch(re.sub("[-_]", "", str(name)).lower()):
-            raise TypeError(f"{name} would have no effect in the body of increment(); nothing was sent")
-    has_limit = any(value is not None for value in limits.values())
-    return "add" if has_limit else "increment", _counter_body("by", amount, body, **limits)
+def _increment(kind: str, amount: object, body: object, **limits: object) -> tuple[str, object]:
+    """The command and the body for `increment`. A token or a node of the previous release may tell it from `add`."""
+    fields = _amount_body("by", amount, body, **limits)
+    return "increment" if kind == "counter" and len(fields) == 1 else "add", fields
 
 
 def _for_json(value: object) -> int:

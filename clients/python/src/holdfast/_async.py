@@ -12,20 +12,22 @@ from typing import Any, Generic, Literal, Unpack, overload
 from ._aiohttp import AsyncCluster
 from ._arguments import (
     _OMITTED,
-    _counter_body,
+    _amount_body,
     _id_text,
     _increment,
     _known,
     _optional_body,
     _params_json,
+    _Period,
     _search,
+    _Seconds,
 )
-from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
-from ._atomic import _atomic_request
+from ._async_reservations import AsyncLedgerReservation
+from ._atomic import _AtomicRequest
 from ._attempts import _Command
-from ._batches import _perform_batch
+from ._batches import _complete_batch
 from ._entities import _Entity, _Event
-from ._errors import HoldfastError
+from ._errors import Refused
 from ._feeds import _Feed
 from ._filters import _Filters
 from ._printed import _CounterPreparer, _LedgerPreparer
@@ -76,6 +78,8 @@ from ._schemas import (
     LedgerState,
     LedgerUndelivered,
     LedgerUndeliveredReply,
+    LedgerWindowEnded,
+    LedgerWindowStarted,
 )
 
 _LedgerRecorded = (
@@ -87,6 +91,8 @@ _LedgerRecorded = (
     | Recorded[Literal["expired"], LedgerEventExpired]
     | Recorded[Literal["forgotten"], LedgerForgotten]
     | Recorded[Literal["undelivered"], LedgerEventUndelivered]
+    | Recorded[Literal["windowStarted"], LedgerWindowStarted]
+    | Recorded[Literal["windowEnded"], LedgerWindowEnded]
 )
 
 
@@ -250,14 +256,16 @@ class AsyncCounter(AsyncEntity[CounterState]):
         *,
         min: int | None = None,
         max: int | None = None,
-        expires_in: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
         body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """As `add`, but adds 1 without an amount. The refusal is CounterAddRefusal."""
-        return await self._send(*_increment(by, body, min=min, max=max, expiresIn=expires_in), key, if_revision, wait)
+        """As `add`, but adds 1 without an amount. The refusal is CounterRefusal."""
+        command = _increment("counter", by, body, min=min, max=max, expiresIn=expires_in, per=per)
+        return await self._send(*command, key, if_revision, wait)
 
     async def add(
         self,
@@ -265,14 +273,15 @@ class AsyncCounter(AsyncEntity[CounterState]):
         *,
         min: int | None = None,
         max: int | None = None,
-        expires_in: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
         body: CounterAdd | None = None,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal."""
-        fields = _counter_body("by", by, body, min=min, max=max, expiresIn=expires_in)
+        """Adds `by` within the limits. The refusal is CounterRefusal."""
+        fields = _amount_body("by", by, body, min=min, max=max, expiresIn=expires_in, per=per)
         return await self._send("add", fields, key, if_revision, wait)
 
     async def set(
@@ -285,15 +294,15 @@ class AsyncCounter(AsyncEntity[CounterState]):
         wait: int | None = None,
     ) -> Receipt[int]:
         """Sets the balance, and replies with the previous one."""
-        return await self._send("set", _counter_body("to", to, body), key, if_revision, wait)
+        return await self._send("set", _amount_body("to", to, body), key, if_revision, wait)
 
     async def get(self, *, is_local: bool = False) -> int:
         """The balance."""
         return await self.balance(is_local=is_local)
 
     async def ttl(self) -> int | None:
-        """The seconds until the balance returns to 0, rounded up. None if no expiry is pending."""
-        return await self._requests.ttl()
+        """The seconds until the balance returns to 0, rounded up. None if no window is running."""
+        return await self._requests.ttl("expiry")
 
     async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
         reply: int = await self._requests.ask("balance", _optional_body(body), is_local)
@@ -312,10 +321,49 @@ class AsyncLedger(AsyncEntity[LedgerState]):
         """Its events up to now, after a revision or from the first one on."""
         return _items(self._cluster, self._requests.events(after))
 
-    async def add(
-        self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    async def increment(
+        self,
+        by: int | LedgerAdd = _OMITTED,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        note: str | None = None,
+        body: LedgerAdd | None = _OMITTED,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[LedgerAddReply]:
-        return await self._send("add", body, key, if_revision, wait)
+        """As `add`, but adds 1 without an amount."""
+        command = _increment("ledger", by, body, min=min, max=max, expiresIn=expires_in, per=per, note=note)
+        return await self._send(*command, key, if_revision, wait)
+
+    async def add(
+        self,
+        by: int | LedgerAdd | None = None,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        note: str | None = None,
+        body: LedgerAdd | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
+    ) -> Receipt[LedgerAddReply]:
+        """Adds `by` within the limits."""
+        fields = _amount_body("by", by, body, min=min, max=max, expiresIn=expires_in, per=per, note=note)
+        return await self._send("add", fields, key, if_revision, wait)
+
+    async def get(self, *, is_local: bool = False) -> int:
+        """The balance."""
+        return (await self.balance(is_local=is_local))["balance"]
+
+    async def ttl(self) -> int | None:
+        """The seconds until the balance returns to 0, rounded up. None if no window is running."""
+        return await self._requests.ttl("window")
 
     async def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
@@ -381,19 +429,18 @@ class AsyncClient(AsyncCluster):
         The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
         single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
         """
-        request = _atomic_request(self, requests, key)
+        request = _AtomicRequest(self, requests, key)
         with _keeping_key(request.command) if request.command else contextlib.nullcontext():
             return tuple(await request.send(wait))
 
-    async def batch(
-        self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
-    ) -> list[_Result | HoldfastError]:
-        """Sends any number of requests in parts, and returns the result or error of each, in their order.
+    async def batch(self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None) -> list[_Result | Refused]:
+        """Sends any number of requests in parts, and returns the result or refusal of each, in their order.
 
+        After any other error, it raises `IncompleteBatch`, which has all results.
         A batch is not atomic. If it is cancelled, pass the same objects again: they have the keys.
         `wait`: each part waits up to so many seconds for the end of its commands' messages and effects.
         """
-        return await _perform_batch(self, requests, wait=wait)
+        return await _complete_batch(self, requests, wait)
 
     @contextlib.asynccontextmanager
     async def reserve(
@@ -401,20 +448,20 @@ class AsyncClient(AsyncCluster):
         estimates: dict[str, LedgerEstimate],
         *,
         key: str | None = None,
-        release_in: int | None = None,
+        release_in: _Seconds | None = None,
         note: str | None = None,
         wait: int = 10,
         strict: bool = False,
-        atomic: bool = False,
+        atomic: Literal[True] = True,
     ) -> AsyncIterator[AsyncLedgerReservation]:
         """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
-        An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
+        Several ledgers must share a tag. An exception releases the holds, and so does a block that sets no cost, which
+        then raises. If the process dies, the holds run out after `release_in` seconds, by default 300.
         `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
-        `atomic`: reserve in one atomic request, and settle in another. The ids must share a tag.
         `strict`: refuse to settle once the holds have run out, or above an estimate.
-        `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
-        Waiting keeps them from falling behind until their holds run out.
+        `wait`: the longest wait for the transfers in `also`, in seconds.
+        `atomic`: states what every reservation is.
         A `Refused` names its ledger in `details["id"]`.
         """
         async with await self.open_reservation(
@@ -427,15 +474,14 @@ class AsyncClient(AsyncCluster):
         estimates: dict[str, LedgerEstimate],
         *,
         key: str | None = None,
-        release_in: int | None = None,
+        release_in: _Seconds | None = None,
         note: str | None = None,
         wait: int = 10,
         strict: bool = False,
-        atomic: bool = False,
+        atomic: Literal[True] = True,
     ) -> AsyncLedgerReservation:
         """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-        reservation = _AsyncAtomicReservation if atomic else AsyncLedgerReservation
-        return await reservation(self, estimates, key, release_in, note, wait, strict)._open()
+        return await AsyncLedgerReservation(self, estimates, key, release_in, note, wait, strict, atomic)._open()
 
     @property
     def ledger(self) -> AsyncKind[AsyncLedger, LedgerState, LedgerEvent]:

@@ -9,7 +9,6 @@ import weakref
 from typing import Any, Self
 
 from ._aiohttp import AsyncCluster
-from ._atomic_reservations import _AtomicReservation
 from ._errors import HoldfastError
 from ._reservations import LedgerReservation
 
@@ -21,15 +20,15 @@ class AsyncLedgerReservation(LedgerReservation):
     _caller: AsyncCluster
 
     async def settle(self) -> None:
-        """Charges `cost`, once, even if it is cancelled. After OutcomeUnknown or NotCommitted, call it again."""
+        """Charges `cost`, once, even if it is cancelled. After OutcomeUnknown, the client keeps sending it."""
         self._begin_settling()
-        await _outcome_of(self._caller._begin(self._settle()))
+        await _outcome_of(self._caller._begin(self._settle(self._caller)))
 
     async def release(self) -> None:
         """Ends the holds without a charge. After an error, call it again, or let them run out."""
         self._begin_releasing()
         self._end()
-        await _outcome_of(self._caller._begin(self._release()))
+        await _outcome_of(self._caller._begin(self._release(self._caller)))
 
     async def __aenter__(self) -> Self:
         return self
@@ -37,7 +36,7 @@ class AsyncLedgerReservation(LedgerReservation):
     async def __aexit__(self, error_type: object, error: object, _: object) -> None:
         if error_type and self._state == "open":
             self._abandon(error)
-            await asyncio.shield(self._caller._begin(self._release()))
+            await asyncio.shield(self._caller._begin(self._release(self._caller)))
         elif not error_type and self._state in ("open", "settling"):
             await self.settle()
 
@@ -61,11 +60,7 @@ class AsyncLedgerReservation(LedgerReservation):
         # A release that overtook its reservation would leave the hold open.
         await asyncio.wait([reserving])
         self._begin_releasing()
-        await self._release(deadline)
-
-
-class _AsyncAtomicReservation(AsyncLedgerReservation, _AtomicReservation):
-    __slots__ = ()
+        await self._release(self._caller, deadline)
 
 
 async def _outcome_of(task: asyncio.Task[Exception | None]) -> None:

@@ -158,6 +158,7 @@ class _Attempt:
         self.is_sent = False
         self.is_given_up = False
         self.is_untrusted = False
+        self.has_connected_late = False
         self._caller = caller
         self._end = self.began + seconds
         self._patience = patience
@@ -196,6 +197,11 @@ class _Attempt:
         if time.monotonic() >= self._end:
             raise self.give_up("timed out")
 
+    def late_connection(self) -> _Failure | None:
+        """A blocking lookup of a name can outlast the time. A request would then be in doubt for no reason."""
+        self.has_connected_late = time.monotonic() >= self._end
+        return self._failure("the time ran out while connecting") if self.has_connected_late else None
+
     def expect_events(self) -> None:
         """Starts the wait for the next bytes of an event stream."""
         self._quiet_since = time.monotonic()
@@ -231,7 +237,7 @@ def _tls_advice(error: ssl.SSLError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         if re.search("expired|not yet valid", words):
             return ". Renew the server's certificate, or correct this machine's clock"
-        return ". Check the host's name, and pass your CA in `context`"
+        return ". Check the host's name, and pass your CA's file as `ca`"
     if re.search("alert.*(certificate|unknown ca)", words):
         return ". The server requires a client certificate that it accepts: load a current one into `context`"
     if re.search("wrong version number|packet length too long|record layer failure", words):

@@ -1,8 +1,13 @@
-"""Sends a batch in parts, and repeats the requests that have no final answer."""
+"""Sends a batch in parts, and repeats the requests that have no final answer.
+
+An entity's requests take effect in their order. The node keeps that order within a part. The client sends no request
+while an earlier one for that entity is left without a final result.
+"""
 
 from __future__ import annotations
 
 import collections
+import json
 import math
 import operator
 import time
@@ -10,14 +15,15 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from ._arguments import _encoded, _require_optional, _search
+from ._arguments import _encoded, _search, _wait_seconds
 from ._attempts import _Command, _Failure, _Request
-from ._errors import HoldfastError, OutcomeUnknown
+from ._errors import HoldfastError, IncompleteBatch, NotCommitted, OutcomeUnknown, Refused, Undelivered
 from ._keys import _KEY_EXPIRED, _may_be_forgotten
 from ._results import Prepared, _Result
 from ._retries import _Attempts, _Caller
 
 _KEY_IS_KNOWN = ("accepted", "refused", "request-id-conflict", "erased")
+_NOT_ITS_TURN = "not sent, because an earlier request of the batch for this entity has no final result"
 
 
 class _Item:
@@ -30,6 +36,44 @@ class _Item:
         self.command = replace(command, may_have_happened=False) if command and command.key is None else command
         self.result: Any = None
 
+    @property
+    def entity(self) -> tuple[str, str]:
+        request = json.loads(self.prepared._text)
+        return request["kind"], request["id"]
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it may still take effect, or is to be sent again. With status 202, it has taken effect."""
+        return isinstance(self.result, (NotCommitted, OutcomeUnknown)) and self.result.status != 202
+
+
+def _unfinished(caller: _Caller, command: _Command, answer: Any, receipt: Any) -> HoldfastError | None:
+    """The error for a command whose wait has ended before its transfers, messages or effects took effect."""
+    if not answer.get("unfinished"):
+        return None
+    id = answer.get("id", command.id)
+    details = {"message": f"{command.kind} {id!r}: {answer['unfinished']}", "id": id}
+    if not answer.get("undelivered"):
+        caller._note_doubt(command)
+        return OutcomeUnknown(202, details | {"code": "unfinished"}, command.key or "")
+    error = Undelivered(202, details | {"code": "undelivered"})
+    error.receipt = receipt
+    return error
+
+
+async def _complete_batch(
+    caller: _Caller, requests: Iterable[Prepared[_Result]], wait: int | None
+) -> list[_Result | Refused]:
+    """Raises unless each result is a receipt, a reply or a refusal."""
+    results: list[Any] = await _perform_batch(caller, requests, wait=wait)
+    errors = [each for each in results if isinstance(each, HoldfastError) and not isinstance(each, Refused)]
+    if not errors:
+        return results
+    message = f"{len(errors)} of the batch's {len(results)} requests have failed, the first with: {errors[0]}"
+    error = IncompleteBatch(errors[0].status, {"code": errors[0].code, "message": message})
+    error.results = results
+    raise error
+
 
 async def _perform_batch(
     caller: _Caller,
@@ -38,18 +82,20 @@ async def _perform_batch(
     is_urgent: bool = False,
     wait: int | None = None,
 ) -> list[_Result | HoldfastError]:
-    _require_optional("wait", wait)
-    head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
     items = [_Item(request) for request in requests]
+    wait = _wait_seconds(wait, any(item.prepared._has_transfers for item in items))
+    head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
+    blocked: set[tuple[str, str]] = set()
     waiting = collections.deque(items)
     bytes_max = caller._batch_bytes_max
     answered_at = time.monotonic()
     while waiting:
-        part = await _without_forgotten(caller, _take_part(waiting, caller._batch_count_max, bytes_max))
+        part = _take_part(waiting, caller._batch_count_max, bytes_max)
+        part = _in_turn(caller, part, await _without_forgotten(caller, part), blocked)
         if not part:
             continue
         attempts = _Attempts(caller, head.wait, deadline)
-        too_large = await _perform_part(caller, attempts, part, head)
+        too_large = await _perform_part(caller, attempts, part, head, blocked)
         if too_large:
             waiting.extendleft(reversed(too_large))
             bytes_max = len(_batch_body(too_large)) // 2
@@ -99,7 +145,26 @@ async def _without_forgotten(caller: _Caller, items: list[_Item]) -> list[_Item]
     return [item for item in items if item not in old or item.result is None]
 
 
-async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request) -> list[_Item]:
+def _in_turn(caller: _Caller, items: list[_Item], wanted: list[_Item], blocked: set[tuple[str, str]]) -> list[_Item]:
+    """Those of the wanted items that overtake no other. An open item that is not wanted blocks its entity."""
+    if not blocked and len(wanted) == len(items):
+        return wanted
+    is_wanted = set(wanted)
+    sent = []
+    for item in items:
+        if item not in is_wanted:
+            if item.is_open:
+                blocked.add(item.entity)
+        elif not blocked or item.entity not in blocked:
+            sent.append(item)
+        elif item.result is None:
+            item.result, _ = caller._note_failure(item.command, _Failure(0, {"message": _NOT_ITS_TURN}, is_sent=False))
+    return sent
+
+
+async def _perform_part(
+    caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request, blocked: set[tuple[str, str]]
+) -> list[_Item]:
     """Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts."""
     while True:
         request = replace(head, content=_batch_body(items))
@@ -112,18 +177,24 @@ async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item]
             outcomes = [failure] * len(items)
         if not any(isinstance(outcome, _Failure) and outcome.is_temporary for outcome in outcomes):
             attempts.note_final_answer()
-        unsettled: list[tuple[_Item, _Failure]] = []
+        unsettled: dict[_Item, _Failure] = {}
         for item, outcome in zip(items, outcomes, strict=True):
             if isinstance(outcome, _Failure):
                 item.result, may_repeat = caller._note_failure(item.command, outcome)
                 if may_repeat:
-                    unsettled.append((item, outcome))
-            else:
-                caller._note_receipt(item.command)
-                item.result = item.prepared._result(outcome)
-        if not unsettled or not await attempts.go_on(unsettled[0][1]):
+                    unsettled[item] = outcome
+                continue
+            caller._note_receipt(item.command)
+            item.result = item.prepared._result(outcome)
+            if head.wait and item.command:
+                item.result = _unfinished(caller, item.command, outcome, item.result) or item.result
+        # Only what precedes an item in this part can block it now.
+        in_part: set[tuple[str, str]] = set()
+        items = _in_turn(caller, items, list(unsettled), in_part)
+        blocked |= in_part
+        if not items or not await attempts.go_on(unsettled[items[0]]):
+            blocked.update(item.entity for item in items)
             return []
-        items = [item for item, _ in unsettled]
 
 
 def _outcomes(results: Any, count: int) -> list[Any]:
@@ -133,7 +204,7 @@ def _outcomes(results: Any, count: int) -> list[Any]:
     return [
         result["body"] | {"replayed": result.get("replayed", False)}
         if result["status"] in (200, 202)
-        else _Failure(result["status"], result["body"]["error"])
+        else _Failure(result["status"], result["body"]["error"], retry_after=str(result.get("retryAfter", "")))
         for result in results
     ]
 

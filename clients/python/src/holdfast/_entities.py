@@ -48,8 +48,8 @@ class Entity(Generic[_State]):
     def _events(self, after: int) -> Iterator[Any]:
         return self._cluster._items(self._requests.events(after))
 
-    def _ttl(self) -> int | None:
-        return _result_of(self._requests.ttl())
+    def _ttl(self, timer: str) -> int | None:
+        return _result_of(self._requests.ttl(timer))
 
     def _erase(self, key: str | None) -> Erased:
         return _result_of(self._requests.erase(self._requests.command(key)))

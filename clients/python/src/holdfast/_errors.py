@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from ._remaining import _remaining
+
 
 class HoldfastError(Exception):
     """Any error. `status` is the HTTP status, or 0 if no node answered; `details` is the answer's `error`."""
@@ -39,6 +41,11 @@ class Refused(HoldfastError):
     def refusal(self) -> Any:
         return self.details.get("refusal")
 
+    @property
+    def remaining(self) -> int | None:
+        """What the limit of a counter or ledger still allows; None for any other refusal."""
+        return _remaining(self.refusal, self.refusal)
+
 
 class NotCommitted(HoldfastError):
     """Nothing happened, and nothing will: no node could execute the command in time.
@@ -56,3 +63,21 @@ class OutcomeUnknown(HoldfastError):
     def __init__(self, status: int | str, details: dict[str, Any] | None = None, key: str = "") -> None:
         super().__init__(status, details)
         self.key = key
+
+
+class Undelivered(HoldfastError):
+    """The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages.
+
+    This is final: nothing is refunded, and a retry under the same key raises it again.
+    """
+
+    receipt: Any = None
+
+
+class IncompleteBatch(HoldfastError):
+    """Some requests of a batch have neither a result nor a refusal. `status` and `code` are those of the first.
+
+    `results` has each request's result or error. To retry, pass the same prepared requests again.
+    """
+
+    results: list[Any]

@@ -5,15 +5,12 @@ from __future__ import annotations
 import builtins
 import contextlib
 from collections.abc import Iterator
+from typing import Literal
 
-from ._atomic_reservations import _AtomicReservation
+from ._arguments import _Seconds
 from ._errors import HoldfastError
 from ._reservations import BlockingLedgerReservation, LedgerEstimate
 from ._transport import Cluster, _result_of
-
-
-class _BlockingAtomicReservation(BlockingLedgerReservation, _AtomicReservation):
-    __slots__ = ()
 
 
 def _open_reservation(
@@ -21,15 +18,14 @@ def _open_reservation(
     estimates: dict[str, LedgerEstimate],
     *,
     key: str | None = None,
-    release_in: int | None = None,
+    release_in: _Seconds | None = None,
     note: str | None = None,
     wait: int = 10,
     strict: bool = False,
-    atomic: bool = False,
+    atomic: Literal[True] = True,
 ) -> BlockingLedgerReservation:
     """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-    reservation = _BlockingAtomicReservation if atomic else BlockingLedgerReservation
-    hold = reservation(self, estimates, key, release_in, note, wait, strict)
+    hold = BlockingLedgerReservation(self, estimates, key, release_in, note, wait, strict, atomic)
     try:
         if error := _result_of(hold._reserve()):
             raise error
@@ -46,20 +42,20 @@ def _reserve(
     estimates: dict[str, LedgerEstimate],
     *,
     key: str | None = None,
-    release_in: int | None = None,
+    release_in: _Seconds | None = None,
     note: str | None = None,
     wait: int = 10,
     strict: bool = False,
-    atomic: bool = False,
+    atomic: Literal[True] = True,
 ) -> Iterator[BlockingLedgerReservation]:
     """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
-    An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
+    Several ledgers must share a tag. An exception releases the holds, and so does a block that sets no cost, which
+    then raises. If the process dies, the holds run out after `release_in` seconds, by default 300.
     `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
-    `atomic`: reserve in one atomic request, and settle in another. The ids must share a tag.
     `strict`: refuse to settle once the holds have run out, or above an estimate.
-    `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
-    Waiting keeps them from falling behind until their holds run out.
+    `wait`: the longest wait for the transfers in `also`, in seconds.
+    `atomic`: states what every reservation is.
     A `Refused` names its ledger in `details["id"]`.
     """
     with _open_reservation(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Literal
 
-from ._arguments import _OMITTED, _counter_body, _increment, _optional_body
+from ._arguments import _OMITTED, _amount_body, _increment, _optional_body, _Period, _Seconds
 from ._entities import Entity, Kind
 from ._opening import _open_reservation, _reserve
 from ._requests import _Preparer
@@ -42,6 +42,8 @@ from ._schemas import (
     LedgerState,
     LedgerUndelivered,
     LedgerUndeliveredReply,
+    LedgerWindowEnded,
+    LedgerWindowStarted,
 )
 from ._transport import Cluster
 
@@ -49,32 +51,36 @@ from ._transport import Cluster
 class _CounterPreparer(_Preparer):
     """For batches of the kind `counter`."""
 
-    def increment(
-        self,
-        by: int | CounterIncrement = _OMITTED,
-        *,
-        min: int | None = None,
-        max: int | None = None,
-        expires_in: int | None = None,
-        body: CounterIncrement | None = _OMITTED,
-        key: str | None = None,
-        if_revision: int | None = None,
-    ) -> Prepared[Receipt[int]]:
-        return self._send(*_increment(by, body, min=min, max=max, expiresIn=expires_in), key, if_revision)
-
     def add(
         self,
         by: int | CounterAdd | None = None,
         *,
         min: int | None = None,
         max: int | None = None,
-        expires_in: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
         body: CounterAdd | None = None,
         key: str | None = None,
         if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
         return self._send(
-            "add", _counter_body("by", by, body, min=min, max=max, expiresIn=expires_in), key, if_revision
+            "add", _amount_body("by", by, body, min=min, max=max, expiresIn=expires_in, per=per), key, if_revision
+        )
+
+    def increment(
+        self,
+        by: int | CounterIncrement = _OMITTED,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        body: CounterIncrement | None = _OMITTED,
+        key: str | None = None,
+        if_revision: int | None = None,
+    ) -> Prepared[Receipt[int]]:
+        return self._send(
+            *_increment("counter", by, body, min=min, max=max, expiresIn=expires_in, per=per), key, if_revision
         )
 
     def set(
@@ -85,13 +91,13 @@ class _CounterPreparer(_Preparer):
         key: str | None = None,
         if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
-        return self._send("set", _counter_body("to", to, body), key, if_revision)
+        return self._send("set", _amount_body("to", to, body), key, if_revision)
 
     def balance(self, body: dict[str, Any] | None = None) -> Prepared[int]:
         return self._ask("balance", _optional_body(body))
 
     def get(self) -> Prepared[int]:
-        return self.balance()
+        return self._get()
 
 
 class Counter(Entity[CounterState]):
@@ -110,36 +116,40 @@ class Counter(Entity[CounterState]):
         """Erases its state and events on all nodes."""
         return self._erase(key)
 
-    def increment(
-        self,
-        by: int | CounterIncrement = _OMITTED,
-        *,
-        min: int | None = None,
-        max: int | None = None,
-        expires_in: int | None = None,
-        body: CounterIncrement | None = _OMITTED,
-        key: str | None = None,
-        if_revision: int | None = None,
-        wait: int | None = None,
-    ) -> Receipt[int]:
-        """As `add`, but adds 1 without an amount. The refusal is CounterAddRefusal."""
-        return self._send(*_increment(by, body, min=min, max=max, expiresIn=expires_in), key, if_revision, wait)
-
     def add(
         self,
         by: int | CounterAdd | None = None,
         *,
         min: int | None = None,
         max: int | None = None,
-        expires_in: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
         body: CounterAdd | None = None,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal."""
+        """Adds `by` within the limits. The refusal is CounterRefusal."""
         return self._send(
-            "add", _counter_body("by", by, body, min=min, max=max, expiresIn=expires_in), key, if_revision, wait
+            "add", _amount_body("by", by, body, min=min, max=max, expiresIn=expires_in, per=per), key, if_revision, wait
+        )
+
+    def increment(
+        self,
+        by: int | CounterIncrement = _OMITTED,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        body: CounterIncrement | None = _OMITTED,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
+    ) -> Receipt[int]:
+        """As `add`, but adds 1 without an amount. The refusal is CounterRefusal."""
+        return self._send(
+            *_increment("counter", by, body, min=min, max=max, expiresIn=expires_in, per=per), key, if_revision, wait
         )
 
     def set(
@@ -152,7 +162,7 @@ class Counter(Entity[CounterState]):
         wait: int | None = None,
     ) -> Receipt[int]:
         """Sets the balance, and replies with the previous one. The refusal is Any."""
-        return self._send("set", _counter_body("to", to, body), key, if_revision, wait)
+        return self._send("set", _amount_body("to", to, body), key, if_revision, wait)
 
     def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
         reply: int = self._ask("balance", _optional_body(body), is_local)
@@ -163,17 +173,51 @@ class Counter(Entity[CounterState]):
         return self.balance(is_local=is_local)
 
     def ttl(self) -> int | None:
-        """The seconds until the balance returns to 0, rounded up. None if no expiry is pending."""
-        return self._ttl()
+        """The seconds until the balance returns to 0, rounded up. None if no window is running."""
+        return self._ttl("expiry")
 
 
 class _LedgerPreparer(_Preparer):
     """For batches of the kind `ledger`."""
 
     def add(
-        self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None
+        self,
+        by: int | LedgerAdd | None = None,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        note: str | None = None,
+        body: LedgerAdd | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
     ) -> Prepared[Receipt[LedgerAddReply]]:
-        return self._send("add", body, key, if_revision)
+        return self._send(
+            "add",
+            _amount_body("by", by, body, min=min, max=max, expiresIn=expires_in, per=per, note=note),
+            key,
+            if_revision,
+        )
+
+    def increment(
+        self,
+        by: int | LedgerAdd = _OMITTED,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        note: str | None = None,
+        body: LedgerAdd | None = _OMITTED,
+        key: str | None = None,
+        if_revision: int | None = None,
+    ) -> Prepared[Receipt[LedgerAddReply]]:
+        return self._send(
+            *_increment("ledger", by, body, min=min, max=max, expiresIn=expires_in, per=per, note=note),
+            key,
+            if_revision,
+        )
 
     def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None
@@ -202,6 +246,9 @@ class _LedgerPreparer(_Preparer):
     def attempts(self, body: LedgerAttempts | None = None) -> Prepared[LedgerAttemptsReply]:
         return self._ask("attempts", _optional_body(body))
 
+    def get(self) -> Prepared[int]:
+        return self._get()
+
 
 class Ledger(Entity[LedgerState]):
     """One entity of the kind `ledger`."""
@@ -222,6 +269,8 @@ class Ledger(Entity[LedgerState]):
         | Recorded[Literal["expired"], LedgerEventExpired]
         | Recorded[Literal["forgotten"], LedgerForgotten]
         | Recorded[Literal["undelivered"], LedgerEventUndelivered]
+        | Recorded[Literal["windowStarted"], LedgerWindowStarted]
+        | Recorded[Literal["windowEnded"], LedgerWindowEnded]
     ]:
         """Its events up to now, after a revision or from the first one on."""
         return self._events(after)
@@ -231,10 +280,49 @@ class Ledger(Entity[LedgerState]):
         return self._erase(key)
 
     def add(
-        self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        by: int | LedgerAdd | None = None,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        note: str | None = None,
+        body: LedgerAdd | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[LedgerAddReply]:
-        """The refusal is LedgerRefusal."""
-        return self._send("add", body, key, if_revision, wait)
+        """Adds `by` within the limits. The refusal is LedgerRefusal."""
+        return self._send(
+            "add",
+            _amount_body("by", by, body, min=min, max=max, expiresIn=expires_in, per=per, note=note),
+            key,
+            if_revision,
+            wait,
+        )
+
+    def increment(
+        self,
+        by: int | LedgerAdd = _OMITTED,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: _Seconds | None = None,
+        per: _Period | None = None,
+        note: str | None = None,
+        body: LedgerAdd | None = _OMITTED,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
+    ) -> Receipt[LedgerAddReply]:
+        """As `add`, but adds 1 without an amount. The refusal is LedgerRefusal."""
+        return self._send(
+            *_increment("ledger", by, body, min=min, max=max, expiresIn=expires_in, per=per, note=note),
+            key,
+            if_revision,
+            wait,
+        )
 
     def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
@@ -269,6 +357,14 @@ class Ledger(Entity[LedgerState]):
     def attempts(self, body: LedgerAttempts | None = None, *, is_local: bool = False) -> LedgerAttemptsReply:
         reply: LedgerAttemptsReply = self._ask("attempts", _optional_body(body), is_local)
         return reply
+
+    def get(self, *, is_local: bool = False) -> int:
+        """The balance."""
+        return self.balance(is_local=is_local)["balance"]
+
+    def ttl(self) -> int | None:
+        """The seconds until the balance returns to 0, rounded up. None if no window is running."""
+        return self._ttl("window")
 
 
 class Client(Cluster):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -9,10 +10,11 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
-from ._arguments import _encoded, _require_optional, _search
+from ._arguments import _encoded, _has_transfers, _require_optional, _search, _wait_seconds
 from ._attempts import _Command, _Request
-from ._batches import _require_remembered
+from ._batches import _require_remembered, _unfinished
 from ._keys import _new_key
+from ._remaining import _remaining
 from ._results import Erased, Prepared, Receipt, Snapshot
 from ._retries import _Caller
 
@@ -20,10 +22,18 @@ from ._retries import _Caller
 NO_KEY = "\0no key"
 
 
-def _receipt(answer: Any) -> Receipt[Any]:
-    receipt = answer["receipt"]
+def _receipt(answer: Any, limits: Any = None) -> Receipt[Any]:
+    reply, receipt = answer["reply"], answer["receipt"]
     place = receipt["shard"], receipt["index"], receipt["term"], receipt["revision"]
-    return Receipt(answer["reply"], *place, answer.get("replayed", False), answer.get("unfinished"))
+    window = (_remaining(limits, reply) if limits else None), answer.get("expiresIn")
+    return Receipt(reply, *place, answer.get("replayed", False), answer.get("unfinished"), *window)
+
+
+def _limits(kind: str, body: Any) -> dict[str, Any] | None:
+    """A copy of the amount and the limits, if the command to a built-in kind has any."""
+    if kind in ("counter", "ledger") and isinstance(body, dict) and ("max" in body or "min" in body):
+        return {name: body.get(name) for name in ("by", "min", "max")}
+    return None
 
 
 def _new_command(kind: str, id: str, key: str | None) -> _Command:
@@ -38,6 +48,11 @@ def _new_command(kind: str, id: str, key: str | None) -> _Command:
 
 def _reply(answer: Any) -> Any:
     return answer["reply"]
+
+
+def _balance(answer: Any) -> Any:
+    reply = answer["reply"]
+    return reply["balance"] if isinstance(reply, dict) else reply
 
 
 @dataclass(frozen=True)
@@ -74,41 +89,36 @@ class _EntityRequests:
         return Snapshot(answer["state"], answer["revision"])
 
     async def send(
-        self,
-        name: str,
-        body: Any,
-        command: _Command,
-        if_revision: int | None,
-        wait: int | None,
-        is_urgent: bool = False,
+        self, name: str, body: Any, command: _Command, if_revision: int | None, wait: int | None
     ) -> Receipt[Any]:
-        _require_optional("wait", wait)
+        wait = _wait_seconds(wait, _has_transfers(self.kind, body))
         fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
-        request = _Request(
-            "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
-        )
+        limits = _limits(self.kind, body)
+        request = _Request("POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait)
         await _require_remembered(self._caller, command, [self.id])
-        return _receipt(await self._caller._perform(request, command))
+        answer = await self._caller._perform(request, command)
+        receipt = _receipt(answer, limits)
+        if wait and (error := _unfinished(self._caller, command, answer, receipt)):
+            raise error
+        return receipt
 
     async def ask(self, name: str, body: Any, is_local: bool) -> Any:
+        return _reply(await self.answer(name, body, is_local))
+
+    async def answer(self, name: str, body: Any, is_local: bool) -> Any:
         path = f"{self._path}/{name}" + ("?consistency=local" if is_local else "")
         content = _encoded({} if body is None else body)
-        request = _Request("POST", path, "reply", content, is_quick=True, is_local=is_local)
-        return _reply(await self._caller._perform(request))
+        return await self._caller._perform(_Request("POST", path, "reply", content, is_quick=True, is_local=is_local))
 
-    async def seconds_until_expiry(self) -> float | None:
-        """A node measures them, because the caller's clock may differ from the shard's."""
+    async def ttl(self, name: str) -> int | None:
+        """The seconds until this timer is due. A node measures them, as the caller's clock may differ from its own."""
         path = f"/v1/timers/{self.kind}/{quote(self.id, safe='')}"
         for timer in (await self._caller._perform(_Request("GET", path, "timers", is_quick=True)))["timers"]:
-            if timer.get("name") == "expiry":
-                return int(timer["dueInMilliseconds"]) / 1000
+            if timer.get("name") == name:
+                return math.ceil(int(timer["dueInMilliseconds"]) / 1000)
         return None
-
-    async def ttl(self) -> int | None:
-        seconds = await self.seconds_until_expiry()
-        return None if seconds is None else math.ceil(seconds)
 
     async def erase(self, command: _Command) -> Erased:
         request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
@@ -150,11 +160,16 @@ class _Preparer:
         options = {"key": sent_key, "ifRevision": if_revision}
         request = {**self._target, "command": name, "payload": {} if body is None else body}
         request |= {option: value for option, value in options.items() if value is not None}
-        return Prepared(command.key, _encoded(request), _receipt, command)
+        limits = _limits(command.kind, body)
+        result = functools.partial(_receipt, limits=limits) if limits else _receipt
+        return Prepared(command.key, _encoded(request), result, command, _has_transfers(command.kind, body))
 
-    def _ask(self, name: str, body: Any) -> Prepared[Any]:
+    def _ask(self, name: str, body: Any, result: Callable[[Any], Any] = _reply) -> Prepared[Any]:
         request = {**self._target, "query": name, "payload": {} if body is None else body}
-        return Prepared(None, _encoded(request), _reply)
+        return Prepared(None, _encoded(request), result)
+
+    def _get(self) -> Prepared[int]:
+        return self._ask("balance", None, _balance)
 
 
 def _list_page(kind: str, choices: dict[str, Any], limit: int | None) -> _Page | None:

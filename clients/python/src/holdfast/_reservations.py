@@ -1,4 +1,4 @@
-"""Reserves on several ledgers, and settles or releases."""
+"""Reserves on ledgers, and settles or releases. Several ledgers change together, in one atomic request."""
 
 from __future__ import annotations
 
@@ -10,52 +10,80 @@ import os
 import re
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, Literal, NotRequired, TypedDict
+from urllib.parse import quote
 
-from ._arguments import _encoded, _id_text, _log, _require, _required, _whole_number
-from ._batches import _perform_batch
+from ._arguments import (
+    _encoded,
+    _id_text,
+    _log,
+    _Period,
+    _require,
+    _required,
+    _search,
+    _Seconds,
+    _seconds,
+    _whole_number,
+)
+from ._atomic import _ATOMIC_COUNT_MAX, _parts
+from ._attempts import _Command, _Request
+from ._batches import _perform_batch, _unfinished
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
-from ._fences import _fence, _ledgers_to_fence
 from ._frozen import _TOO_LATE, _FreezableList, _frozen
-from ._keys import _KEY_MARK, _new_key
+from ._keys import _KEY_MARK, _KEY_SECONDS
 from ._notes import _storable_note
-from ._payments import _has_tag, _Payment
-from ._requests import _EntityRequests, _Preparer
-from ._results import Prepared, Receipt
+from ._payments import _hold_name, _is_paid
+from ._remaining import _remaining
+from ._requests import _EntityRequests, _Preparer, _receipt
+from ._results import Receipt
 from ._retries import _Caller
 from ._schemas import LedgerAlso, LedgerSettleReply
-from ._transport import Cluster
+from ._transport import Cluster, _blocking_copy, _result_of
 
-# As many as one batch and one `also` take.
-_LEDGERS_MAX = 1_000
 _RELEASE_IN_DEFAULT = 300
-_RELEASE_IN_MAX = 366 * 86_400
-# The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
-_DELIVERY_SECONDS = 60
-# How many refusing ledgers a client remembers.
-_REFUSING_MAX = 10_000
-# How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
+# How long after a hold has run out a ledger still accepts its settlement.
+_LATE_SECONDS = 86_400
+# How often holds are renewed before the client gives that up.
 _RENEWALS_MAX = 3
-_REORDERINGS_MAX = 8
 _RAN_OUT = "reserving repeatedly took longer than release_in, so the work was not started: retry, or raise release_in"
-_ORDERS_DIFFER = "concurrent attempts have not agreed on the first ledger, so the work was not started: retry"
-_OTHER_ATTEMPT_FAILED = "another attempt was settling under this key, but has not paid: call settle() again"
+_NO_COST = (
+    "no cost was set, so nothing was charged: set hold.cost. For work that outlives a block, as a stream does, use"
+    " open_reservation() and settle()"
+)
+_RESENT = "the settlement has no response yet. The client keeps sending it, and settle() waits for it again"
+_MAY_BE_CHARGED = "an earlier attempt to settle may have been charged: see the ledger's statement"
 
 _ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
 
 
 class LedgerEstimate(TypedDict):
-    """What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`."""
+    """What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`.
+
+    A quota renews with `per` or `expiresIn`.
+    """
 
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
+    per: NotRequired[_Period | None]
+    expiresIn: NotRequired[_Seconds | None]
+
+
+@dataclass(frozen=True)
+class LedgerStanding:
+    """A ledger's limit after the reservation, or after its settlement."""
+
+    # What the limit still allows; None without one.
+    remaining: int | None = None
+    # The seconds until the window ends, rounded up; None if none is running.
+    expires_in: int | None = None
 
 
 class LedgerReservation:
     """The holds of one paid call, for one thread at a time. Each client's subclass has `settle` and `release`."""
 
-    # So that a misspelt `cost` is an error, and does not charge the estimate.
+    # So that a misspelt `cost` or `note` is an error.
     __slots__ = (
         "_also",
         "_caller",
@@ -67,12 +95,14 @@ class LedgerReservation:
         "_is_copied",
         "_is_strict",
         "_key",
+        "_late_at",
         "_may_be_held",
         "_note",
         "_release_in",
         "_settlement",
+        "_settling_since",
+        "_standings",
         "_state",
-        "_to_fence",
         "_wait",
         "name",
         "receipt",
@@ -83,17 +113,25 @@ class LedgerReservation:
         caller: _Caller,
         estimates: dict[str, LedgerEstimate],
         key: str | None,
-        release_in: int | None,
+        release_in: _Seconds | None,
         note: str | None,
         wait: int,
-        strict: bool = False,
+        strict: bool,
+        atomic: bool,
     ) -> None:
-        _require("the number of ledgers", len(estimates), 1, _LEDGERS_MAX)
-        if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
-            raise ValueError(f"an estimate has only by, min and max, not {', '.join(sorted(unknown))}")
+        if not atomic:
+            raise ValueError("every reservation is atomic: give the ledgers one tag, or nest one block for each")
+        _require("the number of ledgers", len(estimates), 1, _ATOMIC_COUNT_MAX)
+        if unknown := {name for each in estimates.values() for name in each} - LedgerEstimate.__annotations__.keys():
+            raise ValueError(f"an estimate has only by, min, max, per and expiresIn, not {', '.join(sorted(unknown))}")
+        self._estimates: dict[str, dict[str, Any]] = {}
         for id, estimate in estimates.items():
-            _required(f"the estimate for {id!r}", estimate.get("by"))
-        wait = 10 if wait is None else wait
+            amount = _whole_number(_required(f"the estimate for {id!r}", estimate.get("by")))
+            if amount is None:
+                message = f"the estimate for {id!r} is a whole number, not {estimate['by']!r}; nothing was sent"
+                raise HoldfastError(400, {"code": "malformed", "message": message})
+            self._estimates[_id_text(id)] = {name: _seconds(each) for name, each in estimate.items()} | {"by": amount}
+        wait = 10 if wait is None else _seconds(wait)
         key = None if key is None else _id_text(key)
         # The node would refuse these only after the work is done.
         if wait not in range(61):
@@ -103,20 +141,24 @@ class LedgerReservation:
         # Once it is settled: the first ledger's receipt.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
-        self._estimates = {_id_text(id): estimate.copy() for id, estimate in estimates.items()}
         self._key = key
-        self._begin_attempt(self._first_ledger(), self._payment())
-        self._is_strict = strict
+        # New for each attempt, so that one that fails does not end the holds of another.
+        self._id = os.urandom(10).hex()
+        self.name = _hold_name(key, self._id, {id: each["by"] for id, each in self._estimates.items()})
+        self._is_strict = bool(strict)
         # Whether changes are refused.
         self._has_ended = False
-        self._release_in = release_in
+        self._release_in = _seconds(release_in)
         self._wait = int(wait)
         self._state: _ReservationState = "open"
         self._cost: int | dict[str, int] | None = None
         self._note = note
         self._also: list[LedgerAlso] = _FreezableList()
         self._may_be_held: list[str] = []
-        self._to_fence: list[str] = []
+        self._standings = dict.fromkeys(self._estimates, LedgerStanding())
+        # In seconds since 1970, because another process may end the reservation.
+        self._late_at = math.inf
+        self._settling_since = math.inf
         self._settlement: dict[str, Any] = {}
         self._failure: Exception | None = None
         self._is_copied = False
@@ -131,6 +173,9 @@ class LedgerReservation:
         if not getattr(self, "_is_copied", True) and self._state == "open" and self._may_be_held:
             self._warn("it was dropped without settle() or release()")
 
+    def __getitem__(self, id: str) -> LedgerStanding:
+        return self._standings[_id_text(id)]
+
     @property
     def state(self) -> _ReservationState:
         """Only `settled` has charged something. `duplicate` means that another reservation has paid for the key."""
@@ -138,7 +183,7 @@ class LedgerReservation:
 
     @property
     def cost(self) -> int | dict[str, int] | None:
-        """The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate."""
+        """The real amount, without a sign: one for all ledgers, or one for each by its id."""
         return self._cost
 
     @cost.setter
@@ -181,6 +226,12 @@ class LedgerReservation:
         """What each ledger is charged, with the sign of its estimate."""
         amounts = {id: estimate["by"] for id, estimate in self._estimates.items()}
         costs = cost if isinstance(cost, dict) else dict.fromkeys(amounts, cost)
+        if missing := amounts.keys() - map(_id_text, costs):
+            raise ValueError(f"the costs must name every ledger, and lack {', '.join(map(repr, sorted(missing)))}")
+        has_window = any(each.get("per") or each.get("expiresIn") for each in self._estimates.values())
+        # A number of tokens must not be charged as a number of calls.
+        if cost and costs is not cost and has_window and len(set(map(abs, amounts.values()))) > 1:
+            raise ValueError("the estimates of these limits differ, so give each ledger its cost in a dictionary")
         for id, given in zip(map(_id_text, costs), costs.values(), strict=True):
             if id not in amounts:
                 raise ValueError(f"nothing is reserved on {id!r}")
@@ -207,24 +258,21 @@ class LedgerReservation:
             return
         self._end()
         try:
-            amounts = self._amounts({} if self._cost is None else self._cost)
-            also = [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
-            shared = {
-                "hold": self.name,
-                "note": _storable_note(self._note),
-                **({"strict": True} if self._is_strict else {}),
+            if self._cost is None:
+                raise ValueError(_NO_COST)
+            shared = {"hold": self.name, "note": _storable_note(self._note), "strict": self._is_strict or None}
+            bodies: dict[str, dict[str, Any]] = {
+                id: {**shared, "by": by} for id, by in self._amounts(self._cost).items()
             }
+            also = [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
+            next(iter(bodies.values()))["also"] = also or None
             # A copy, as each repetition must send the same bytes.
-            self._settlement = json.loads(_encoded(self._new_settlement(amounts, shared, also)))
+            self._settlement = json.loads(_encoded(bodies))
         except (TypeError, ValueError) as error:
             self._fail(error)
         else:
             self._state = "settling"
-
-    def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:
-        (_, by), *others = amounts.items()
-        forwarded = [{"id": id, "by": amount, "hold": self.name} for id, amount in others]
-        return {**shared, "by": by, "also": forwarded + also}
+            self._settling_since = time.time()
 
     def _begin_releasing(self) -> None:
         if self._state in ("settling", "settled"):
@@ -252,9 +300,6 @@ class LedgerReservation:
 
     # Requests. `_reserve`, `_settle` and `_release` return their errors, as they may run without a caller.
 
-    def _prepared(self, id: str, command: str, body: dict[str, Any], key: str) -> Prepared[Receipt[Any]]:
-        return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
-
     def _step_key(self, step: str) -> str:
         """It has no time, so it is sent at any age. That is safe, because a hold ends only once."""
         return f"{_KEY_MARK}{step}:{self._id}"
@@ -262,211 +307,149 @@ class LedgerReservation:
     def _settlement_key(self) -> str:
         return f"settle:{self._key}" if self._key else self._step_key("settle")
 
-    def _payment(self) -> _Payment | None:
-        amounts = {id: estimate.get("by", 0) for id, estimate in self._estimates.items()}
-        return _Payment(self._caller, self._key, amounts) if self._key else None
+    def _request(self, command: str, bodies: dict[str, Any], key: str, wait: int | None = None) -> _Request:
+        """One ledger needs no tag, so it gets a plain command."""
+        (id, content), *others = bodies.items()
+        path, member = f"/v1/entities/ledger/{quote(id, safe='')}/{command}", "receipt"
+        if others:
+            parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
+            path, member, content = "/v1/atomic", "results", {"kind": "ledger", "commands": parts}
+        fields = {"Idempotency-Key": key} | ({"Settlement-Key": self._settlement_key()} if self._key else {})
+        path += _search({"wait": wait})
+        return _Request("POST", path, member, _encoded(content), fields, wait=wait or 0, is_quick=not wait)
 
-    def _first_ledger(self) -> str:
-        return next(iter(self._estimates))
+    async def _perform(self, caller: _Caller, request: _Request, deadline: float = math.inf) -> Any:
+        first = next(iter(self._estimates))
+        command = _Command("ledger", first, request.fields["Idempotency-Key"])
+        try:
+            document = await caller._perform(request, command, deadline)
+        except HoldfastError as error:
+            if isinstance(error, Refused):
+                error.details.setdefault("id", first)
+            if isinstance(error, OutcomeUnknown):
+                error.key = self._key or ""
+            raise
+        self._note_standings(_parts(document))
+        return document
 
-    def _begin_attempt(self, first: str, payment: _Payment | None) -> None:
-        self._estimates = {first: self._estimates[first], **self._estimates}
-        # New for each attempt, so that one that fails does not end the holds of another.
-        self._id = os.urandom(10).hex()
-        self.name = payment.hold_name(self._id, first) if payment else self._id
+    def _note_standings(self, answers: list[Any]) -> None:
+        for (id, estimate), answer in zip(self._estimates.items(), answers, strict=True):
+            if not isinstance(answer, HoldfastError):
+                self._standings[id] = LedgerStanding(_remaining(estimate, answer["reply"]), answer.get("expiresIn"))
+
+    def _preparer(self, id: str) -> _Preparer:
+        return _Preparer(_EntityRequests(self._caller, "ledger", id))
 
     async def _reserve(self) -> HoldfastError | None:
         try:
+            self._caller._resender.require_room()
             if not await self._hold_unless_paid():
                 self._state = "duplicate"
-                await self._release()
+                await self._release(self._caller)
+                queries = [self._preparer(id)._ask("balance", None, dict) for id in self._estimates]
+                self._note_standings(await _perform_batch(self._caller, queries))
         except HoldfastError as error:
             return error
         return None
 
     async def _hold_unless_paid(self) -> bool:
         """Returns True once all holds are known to be live, and False if the call is paid already."""
-        payment = self._payment()
-        if payment:
-            self._to_fence = await _ledgers_to_fence(self._caller, list(self._estimates))
-        renewals = reorderings = 0
-        while True:
-            first = self._first_ledger()
+        caller, ids = self._caller, list(self._estimates)
+        shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}
+        bodies = {id: estimate | shared for id, estimate in self._estimates.items()}
+        seconds = float(self._release_in or _RELEASE_IN_DEFAULT)
+        # Reserving again extends a live hold, and checks the limits for one that has expired.
+        for renewals in range(_RENEWALS_MAX + 1):
+            request = self._request("reserve", bodies, self._step_key(f"reserve-{renewals}"))
+            request.is_urgent = renewals > 0
             # A hold starts after its request is sent, so this needs no comparison with a node's clock.
-            live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
+            began = time.monotonic()
+            self._may_be_held = ids
             try:
-                replies = await self._reserve_on_all(self._step_key(f"reserve-{renewals}"))
+                document = await self._perform(caller, request)
             except HoldfastError as error:
-                if error.code not in ("refused", "keys-full"):
-                    raise
-                if payment and await payment.is_made(first):
+                if renewals == 0 and not isinstance(error, OutcomeUnknown):
+                    self._may_be_held = []
+                may_be_paid = error.code in ("refused", "keys-full")
+                if may_be_paid and await _is_paid(caller, self._key, ids, error.details.get("payment")):
                     return False
-                if payment and await self._change_group(payment):
-                    continue
                 raise
-            if payment:
-                orders_differ = any(id != first for id in await payment.first_ledgers_in_use(replies))
-                # The key is looked up last: a settlement that comes after that finds these holds, and ends them.
-                if await payment.is_made(first):
-                    return False
-                if orders_differ and reorderings < _REORDERINGS_MAX:
-                    reorderings += 1
-                    await self._follow_other_attempts(payment, replies)
-                    continue
-                if await self._change_group(payment):
-                    continue
-                # Two attempts that settle on different ledgers would both apply the changes in `also`.
-                if orders_differ and reorderings > _REORDERINGS_MAX:
-                    raise NotCommitted(0, {"code": "unavailable", "message": _ORDERS_DIFFER, "id": first})
-                if orders_differ:
-                    await self._end_attempts(payment.attempts_elsewhere(first))
-                    # Another attempt may have ended this one in the same way, so it renews its holds and looks again.
-                    reorderings += 1
-                    renewals += 1
-                    continue
-            if time.monotonic() < live_until:
+            if await _is_paid(caller, self._key, ids, document.get("payment")):
+                return False
+            self._late_at = time.time() + seconds + _LATE_SECONDS
+            if time.monotonic() < began + seconds:
                 return True
-            if renewals >= _RENEWALS_MAX:
-                raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT, "id": first})
-            # Reserving again extends a live hold, and checks the limits for one that has expired.
-            renewals += 1
+        raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
 
-    async def _change_group(self, payment: _Payment) -> bool:
-        """Begins a new attempt if this one shares its group with another call. That happens at most once."""
-        if self.name.startswith(payment.prefix):
-            return False
-        if error := await self._release():
-            raise error
-        self._begin_attempt(self._first_ledger(), payment)
-        return True
-
-    async def _follow_other_attempts(self, payment: _Payment, replies: dict[str, Any]) -> None:
-        """Overlapping attempts must settle on the same ledger, whose key then admits only one of them."""
-        if error := await self._release():
-            raise error
-        # The others may have withdrawn too. Then all of them choose the same ledger.
-        candidates = await payment.first_ledgers_in_use(replies) or [payment.default_first_ledger()]
-        self._begin_attempt(candidates[0], payment)
-
-    async def _end_attempts(self, attempts: dict[str, str]) -> None:
-        """Releases the holds of attempts that do not follow, as they may have died. They then cannot settle.
-
-        Each one's first ledger comes first, because the attempt must stay visible for as long as it can settle.
-        """
-        for hold, first in attempts.items():
-            for ids in ([first], [id for id in self._estimates if id != first]):
-                requests = [self._prepared(id, "release", {"hold": hold}, _new_key()) for id in ids]
-                for result in await _perform_batch(self._caller, requests, is_urgent=True):
-                    if isinstance(result, HoldfastError) and not isinstance(result, Refused):
-                        raise result
-
-    async def _is_paid(self, if_unknown: bool = False) -> bool:
-        payment = self._payment()
-        return await payment.is_made(self._first_ledger()) if payment else if_unknown
-
-    async def _reserve_on_all(self, key: str) -> dict[str, Any]:
-        """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
-        requests: dict[str, Prepared[Receipt[Any]]] = {}
-        note = _storable_note(self._note)
-        for id, estimate in self._estimates.items():
-            seconds = self._release_in
-            if self._is_strict and requests:
-                seconds = min((seconds or _RELEASE_IN_DEFAULT) + _DELIVERY_SECONDS, _RELEASE_IN_MAX)
-            body = {**estimate, "hold": self.name, "releaseIn": seconds, "note": note}
-            requests[id] = self._prepared(id, "reserve", body, key)
-        since = {id: self._caller._refusing_since.get(id, math.inf) for id in requests}
-        refusing = sorted((id for id in requests if since[id] < math.inf), key=since.__getitem__)
-        replies: dict[str, Any] = {}
-        for id in refusing:
-            replies |= await self._reserve_on({id: requests.pop(id)})
-        return replies | await self._reserve_on(requests)
-
-    async def _reserve_on(self, requests: dict[str, Prepared[Receipt[Any]]]) -> dict[str, Any]:
-        refusing_since = self._caller._refusing_since
-        held_before = set(self._may_be_held)
-        self._may_be_held += [id for id in requests if id not in held_before]
-        first_error: HoldfastError | None = None
-        replies: dict[str, Any] = {}
-        results = await _perform_batch(self._caller, requests.values(), is_urgent=bool(held_before))
-        for id, result in zip(requests, results, strict=True):
-            if isinstance(result, Receipt):
-                refusing_since.pop(id, None)
-                replies[id] = result.reply
-                continue
-            if not isinstance(result, OutcomeUnknown) and id not in held_before:
-                self._may_be_held.remove(id)
-            if isinstance(result, Refused):
-                refusing_since.setdefault(id, time.monotonic())
-                if len(refusing_since) > _REFUSING_MAX:
-                    refusing_since.popitem(last=False)
-            if not first_error:
-                result.details["id"] = id
-                first_error = result
-        if first_error:
-            raise first_error
-        return replies
-
-    async def _settle(self) -> Exception | None:
-        if self._state == "settling" and (unanswered := await self._send_settlement()):
-            return unanswered
+    async def _settle(self, caller: _Caller, seconds: float = math.inf) -> Exception | None:
+        """`seconds`: the time for its attempts, apart from the wait for transfers."""
+        is_pending = self._state == "settled" and isinstance(self._failure, OutcomeUnknown)
+        unanswered = await self._send_settlement(caller, seconds) if is_pending or self._state == "settling" else None
+        description = f"{self._key or self.name} on {', '.join(self._estimates)}, as {self._id}"
+        if unanswered and self._state == "settling":
+            details = unanswered.details | {"message": f"{_RESENT}: {unanswered}"}
+            if time.time() < self._late_at:
+                if description not in caller._resender.steps:
+                    self._warn(details["message"])
+                    caller._resender.add(description, self._resend)
+                return OutcomeUnknown(unanswered.status, details, self._key or "")
+            details["message"] = f"the settlement has had no response, and is now too late; {_MAY_BE_CHARGED}"
+            self._fail(OutcomeUnknown(unanswered.status, details, self._key or ""))
+        caller._resender.steps.pop(description, None)
         if self._state != "settled":
-            await self._release()
+            await self._release(caller)
         return self._failure
 
-    async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
-        # A reservation that release 0.11 has pickled may lack the attribute.
-        others = [id for id in getattr(self, "_to_fence", []) if id != self._first_ledger()]
-        if others and (payment := self._payment()):
-            await _fence(self._caller, others, f"settle:{self._key}", payment)
-            self._to_fence = []
-        first = _EntityRequests(self._caller, "ledger", self._first_ledger())
-        wait = self._wait if self._settlement["also"] and self._wait else None
-        command = first.command(self._settlement_key())
-        return await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
+    def _resend(self, seconds: float) -> None:
+        _result_of(self._settle(_blocking_copy(self._caller), seconds))
 
-    async def _send_settlement(self) -> HoldfastError | None:
+    async def _send_settlement(self, caller: _Caller, seconds: float) -> HoldfastError | None:
+        """Returns the error if the settlement has to be repeated. A call at the same time may end it meanwhile."""
+        first, body = next(iter(self._settlement.items()))
+        wait = self._wait if body["also"] else None
+        request = self._request("settle", self._settlement, self._settlement_key(), wait)
+        request.is_urgent = True
         try:
-            self.receipt = await self._request_settlement()
-            self._state = "settled"
-            if self.receipt.unfinished:
-                self._warn(self.receipt.unfinished)
+            answer = _parts(await self._perform(caller, request, time.monotonic() + seconds + (wait or 0)))[0]
         except HoldfastError as error:
-            return self._note_failure(await self._unless_paid(error))
+            return await self._note_failure(caller, error)
+        self.receipt = _receipt(answer, self._estimates[first])
+        self._failure = (
+            _unfinished(caller, _Command("ledger", first, self._key), answer, self.receipt) if wait else None
+        )
+        self._state = "settled"
+        if self._failure:
+            self._warn(self._failure)
         return None
 
-    async def _unless_paid(self, error: HoldfastError) -> HoldfastError | None:
-        """What a settlement's error comes to; None if another reservation has paid for the key."""
-        if error.code == "erased" and not _has_tag(self._first_ledger()):
-            return None
-        try:
-            # A node says so as soon as another settlement is under way, which may yet be lost or refused.
-            if error.code in ("request-id-conflict", "erased"):
-                lost = NotCommitted(error.status, {"code": error.code, "message": _OTHER_ATTEMPT_FAILED})
-                return None if await self._is_paid(if_unknown=True) else lost
-            # An attempt with another first ledger may have paid, and so ended this one's holds.
-            return None if isinstance(error, Refused) and len(self._estimates) > 1 and await self._is_paid() else error
-        except HoldfastError as failure:
-            return error if isinstance(error, Refused) and not isinstance(failure, NotCommitted) else failure
-
-    def _note_failure(self, error: HoldfastError | None) -> HoldfastError | None:
-        """None stands for a call that is paid already. Returns the error if the settlement can be repeated."""
-        # A call at the same time has got the answer.
-        if self._state != "settling":
-            return None
-        if isinstance(error, (OutcomeUnknown, NotCommitted)):
-            self._warn(error)
+    async def _note_failure(self, caller: _Caller, error: HoldfastError) -> HoldfastError | None:
+        is_paid = False
+        if error.code == "request-id-conflict":
+            try:
+                is_paid = await _is_paid(caller, self._key, list(self._estimates), error.details.get("payment"))
+            except HoldfastError as failure:
+                error = failure
+            else:
+                # A node says so as soon as another settlement is under way, which may yet be lost or refused.
+                if not is_paid:
+                    return error
+        if isinstance(error, (OutcomeUnknown, NotCommitted)) or self._state != "settling":
             return error
-        if error:
-            self._fail(error)
-        else:
+        if is_paid:
             self._state = "duplicate"
             self._warn("another attempt has paid for its key, so this one's work is not charged")
+        elif isinstance(error, Refused) and not self._key and time.time() > self._settling_since + _KEY_SECONDS:
+            # The shard has forgotten the generated key, so it may be this very settlement that has ended the hold.
+            self._fail(OutcomeUnknown(504, {"code": "key-expired", "message": f"{error}; {_MAY_BE_CHARGED}"}))
+        else:
+            self._fail(error)
         return None
 
-    async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
-        ids = self._may_be_held
-        requests = [self._prepared(id, "release", {"hold": self.name}, self._step_key("release")) for id in ids]
-        results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_urgent=True), strict=True)
+    async def _release(self, caller: _Caller, deadline: float = math.inf) -> HoldfastError | None:
+        """Releases each hold by itself, because one may be gone already, as after an erasure."""
+        ids, key = self._may_be_held, self._step_key("release")
+        requests = [self._preparer(id)._send("release", {"hold": self.name}, key, None) for id in ids]
+        results = zip(ids, await _perform_batch(caller, requests, deadline, is_urgent=True), strict=True)
         # These two mean that the hold is gone.
         errors = {
             id: each
@@ -490,7 +473,7 @@ class BlockingLedgerReservation(LedgerReservation):
     _caller: Cluster
 
     def settle(self) -> None:
-        """Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again."""
+        """Charges `cost`, once. After OutcomeUnknown, the client keeps sending it."""
         self._begin_settling()
         if error := self._complete(self._settle):
             raise error
@@ -502,9 +485,11 @@ class BlockingLedgerReservation(LedgerReservation):
         if error := self._complete(self._release):
             raise error
 
-    def _complete(self, step: Callable[[], collections.abc.Coroutine[Any, Any, Exception | None]]) -> Exception | None:
+    def _complete(
+        self, step: Callable[[_Caller], collections.abc.Coroutine[Any, Any, Exception | None]]
+    ) -> Exception | None:
         try:
-            return self._caller._complete(step)
+            return self._caller._complete(lambda: step(self._caller))
         except builtins.BaseException as cause:
             # A worker that ends with os._exit, as RQ's does, would stop the thread in silence.
             self._warn(f"{type(cause).__name__} has interrupted it. A thread goes on, and close() waits for that")

@@ -30,8 +30,12 @@ class Receipt(Generic[_Reply]):
     revision: int
     # True if the key was used before, perhaps by a retry within this call: nothing happened again.
     replayed: bool = field(default=False, compare=False)
-    # After `wait`: why the command's messages and effects have not ended yet.
+    # After `wait=0`: why the command's messages and effects have not ended yet.
     unfinished: str | None = field(default=None, compare=False)
+    # What the command's limit still allows; None without one.
+    remaining: int | None = field(default=None, compare=False)
+    # The seconds until the entity's window ends, rounded up; None if none is running.
+    expires_in: int | None = field(default=None, compare=False)
 
     def __eq__(self, other: object) -> bool:
         """Only warns of a comparison with a number, because a search in a batch's results may make one."""
@@ -51,6 +55,7 @@ class Prepared(Generic[_Result]):
     _text: bytes = field(repr=False)
     _result: Callable[[Any], _Result] = field(repr=False)
     _command: _Command | None = field(default=None, repr=False, compare=False)
+    _has_transfers: bool = field(default=False, repr=False)
 
 
 @dataclass(frozen=True)

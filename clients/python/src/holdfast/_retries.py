@@ -6,15 +6,17 @@ import builtins
 import collections
 import contextlib
 import math
+import os
 import random
 import re
 import ssl
 import time
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Any
 from urllib.parse import urlsplit
 
-from ._arguments import _encoded, _is_node_url, _plain_url, _require, _token_field
+from ._arguments import _encoded, _is_node_url, _plain_url, _require, _seconds, _token_field
 from ._attempts import (
     _ANSWER_SECONDS,
     _PATIENCE_SECONDS,
@@ -29,6 +31,7 @@ from ._attempts import (
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._keys import _may_be_forgotten
 from ._queue import _Place, _Priority, _Progress, _Queue
+from ._resending import _Resender
 
 # When a check of readiness is given up, so that the next can begin.
 _CHECK_SECONDS = 2.0
@@ -167,6 +170,11 @@ class _Attempts:
         if self._last.has_given_way:
             self._is_slow = True
             return True
+        if self._last.has_connected_late:
+            # The next attempt, or the next call, uses that connection.
+            caller._turn -= 1
+            self.is_exhausted = now >= self._deadline
+            return not self.is_exhausted
         # A node that is down is used again once it passes a readiness check. Any other node is tried last for a
         # period that grows with the duration of the failed attempt, because a slow failure costs callers more.
         if not node.is_down(caller._patience):
@@ -203,7 +211,8 @@ class _Caller:
         urls: str | Sequence[str],
         *,
         token: str | None = None,
-        timeout: float | None = None,
+        timeout: float | timedelta | None = None,
+        ca: str | os.PathLike[str] | None = None,
         context: ssl.SSLContext | None = None,
         batch_count_max: int = _BATCH_COUNT_MAX,
         batch_bytes_max: int = _BATCH_BYTES_MAX,
@@ -212,7 +221,8 @@ class _Caller:
         """`urls`: a list, or one text with commas between them.
 
         `timeout`: seconds for a call with all its attempts. By default 30, and its wait behind calls that get answers.
-        `context`: TLS settings; by default the system's CAs are trusted.
+        `ca`: the file of the only CA to trust; by default the system's CAs are trusted.
+        `context`: all TLS settings, in place of `ca`.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
         `connections_max`: for each node; by default 128, and 512 for all. Further calls wait for their turn.
         """
@@ -221,18 +231,23 @@ class _Caller:
             raise ValueError("name nodes by their URLs, as http://127.0.0.1:7480")
         self._has_default_timeout = timeout is None
         # What is left until a deadline may be negative. A call then makes one attempt.
-        timeout = 30.0 if timeout is None else max(timeout, 0)
-        _require("timeout", timeout, 0, math.inf)
+        seconds = 30.0 if timeout is None else max(_seconds(timeout), 0)
+        _require("timeout", seconds, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
         self._connections_max = _default_connections(len(listed)) if connections_max is None else connections_max
         _require("connections_max", self._connections_max, 1, math.inf)
         self._nodes = [_Node(_plain_url(url)) for url in listed]
         self._fields = {"Content-Type": "application/json"} | _token_field(token)
-        self._timeout = timeout
-        self._patience = min(_PATIENCE_SECONDS, timeout / 8)
+        self._timeout: float = seconds
+        self._patience = min(_PATIENCE_SECONDS, seconds / 8)
         self._progress = _Progress()
+        if ca is not None and context is not None:
+            raise ValueError("pass either ca or context")
+        self._ca = ca
         self._context = context
+        # A file that cannot be read is an error now.
+        self._tls_context()
         self._batch_count_max = batch_count_max
         self._batch_bytes_max = batch_bytes_max
         # Programs that make a single call must not all choose the first node.
@@ -240,13 +255,25 @@ class _Caller:
         # Local reads stay with one node, as another replica may be behind it.
         self._local = self._nodes[0]
         self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
-        # Since when each of these ledgers has refused all reservations.
-        self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
+        self._resenders: dict[int, _Resender] = {}
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy has no connections, and resends nothing."""
+        return vars(self) | {"_by_process": {}, "_by_loop": {}, "_resenders": {}}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
         # Its times were those of another machine's clock.
         self._progress = _Progress()
+
+    def _tls_context(self) -> ssl.SSLContext | None:
+        """Each process makes its own from `ca`, because gevent cannot use one from before its patch."""
+        return self._context if self._ca is None else ssl.create_default_context(cafile=self._ca)
+
+    @property
+    def _resender(self) -> _Resender:
+        """After a fork, the parent goes on with its settlements."""
+        return self._resenders.get(os.getpid()) or self._resenders.setdefault(os.getpid(), _Resender())
 
     def _queue(self, node: _Node) -> _Queue:
         raise builtins.NotImplementedError

@@ -18,28 +18,28 @@ class CounterIncremented(TypedDict):
 CounterEvent = Change[Literal["incremented"], CounterIncremented]
 
 
-class CounterIncrement(TypedDict):
-    by: int
-
-
-class CounterRefusal(TypedDict):
-    balance: int
-    by: int
-
-
 class CounterAdd(TypedDict):
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
     expiresIn: NotRequired[int | None]
+    per: NotRequired[Literal["minute", "hour", "day", "month"] | None]
 
 
-class CounterAddRefusal(TypedDict):
+class CounterRefusal(TypedDict):
     balance: int
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
     expiresAt: NotRequired[int | None]
+
+
+class CounterIncrement(TypedDict):
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    expiresIn: NotRequired[int | None]
+    per: NotRequired[Literal["minute", "hour", "day", "month"] | None]
 
 
 class CounterSet(TypedDict):
@@ -69,6 +69,12 @@ class LedgerStateUndelivered(TypedDict):
     reason: str
 
 
+class LedgerWindow(TypedDict):
+    expiresIn: NotRequired[int | None]
+    per: NotRequired[Literal["minute", "hour", "day", "month"] | None]
+    until: NotRequired[int | None]
+
+
 class LedgerState(TypedDict):
     balance: int
     held: int
@@ -77,6 +83,7 @@ class LedgerState(TypedDict):
     expired: dict[str, LedgerExpired]
     undelivered: list[LedgerStateUndelivered]
     unlistedThrough: NotRequired[int | None]
+    window: NotRequired[LedgerWindow | None]
 
 
 class LedgerAlso(TypedDict):
@@ -159,6 +166,19 @@ class LedgerEventUndelivered(TypedDict):
     reason: str
 
 
+class LedgerWindowStarted(TypedDict):
+    by: int
+    balance: int
+    until: int
+    expiresIn: NotRequired[int | None]
+    per: NotRequired[Literal["minute", "hour", "day", "month"] | None]
+
+
+class LedgerWindowEnded(TypedDict):
+    by: int
+    balance: int
+
+
 LedgerEvent = (
     Change[Literal["added"], LedgerAdded]
     | Change[Literal["reserved"], LedgerReserved]
@@ -168,6 +188,8 @@ LedgerEvent = (
     | Change[Literal["expired"], LedgerEventExpired]
     | Change[Literal["forgotten"], LedgerForgotten]
     | Change[Literal["undelivered"], LedgerEventUndelivered]
+    | Change[Literal["windowStarted"], LedgerWindowStarted]
+    | Change[Literal["windowEnded"], LedgerWindowEnded]
 )
 
 
@@ -175,6 +197,8 @@ class LedgerAdd(TypedDict):
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
+    expiresIn: NotRequired[int | None]
+    per: NotRequired[Literal["minute", "hour", "day", "month"] | None]
     note: NotRequired[str | None]
     also: NotRequired[list[LedgerAlso] | None]
 
@@ -186,7 +210,9 @@ class LedgerAddReply(TypedDict):
 
 
 class LedgerRefusal(TypedDict):
-    reason: Literal["limit", "unknown-hold", "hold-differs", "wrong-sign", "too-many-holds", "overflow"]
+    reason: Literal[
+        "limit", "unknown-hold", "hold-differs", "wrong-sign", "too-many-holds", "overflow", "has-window", "not-empty"
+    ]
     balance: int
     held: int
     available: int
@@ -195,6 +221,7 @@ class LedgerRefusal(TypedDict):
     max: NotRequired[int | None]
     hold: NotRequired[str | None]
     estimate: NotRequired[int | None]
+    expiresAt: NotRequired[int | None]
 
 
 class LedgerReserve(TypedDict):
@@ -202,6 +229,8 @@ class LedgerReserve(TypedDict):
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
+    expiresIn: NotRequired[int | None]
+    per: NotRequired[Literal["minute", "hour", "day", "month"] | None]
     releaseIn: NotRequired[int | None]
     note: NotRequired[str | None]
 
@@ -228,6 +257,7 @@ class LedgerSettleReply(TypedDict):
     overrun: int
     late: bool
     call: NotRequired[str | None]
+    estimates: NotRequired[str | None]
 
 
 class LedgerRelease(TypedDict):

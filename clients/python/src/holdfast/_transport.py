@@ -18,10 +18,10 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, TypeVar, overload
 from urllib.parse import urlsplit
 
-from ._atomic import _atomic_request
+from ._atomic import _AtomicRequest
 from ._attempts import _Answer, _Attempt, _Node
-from ._batches import _perform_batch
-from ._errors import HoldfastError
+from ._batches import _complete_batch
+from ._errors import Refused
 from ._queue import _Place, _Queue
 from ._requests import _Page
 from ._results import Prepared, _Result, _Second, _Third
@@ -58,6 +58,8 @@ def _is_ready(connection: socket.socket, is_writing: bool, seconds: float) -> bo
 
 def _http_connection(attempt: _Attempt, context: ssl.SSLContext | None, seconds: float) -> http.client.HTTPConnection:
     parts = urlsplit(attempt.node.url)
+    if context and ssl.SSLContext.__module__.startswith("gevent") and not isinstance(context, ssl.SSLContext):
+        raise TypeError("gevent cannot use an SSL context from before its patch: pass your CA's file as `ca` instead")
     connection = (
         http.client.HTTPSConnection(parts.netloc, timeout=seconds, context=context)
         if parts.scheme == "https"
@@ -218,7 +220,8 @@ class _Resources:
     """What a client has in one process."""
 
     def __init__(self, caller: _Caller) -> None:
-        self.pools = {node.url: _Pool(node.url, caller._context) for node in caller._nodes}
+        self.context = caller._tls_context()
+        self.pools = {node.url: _Pool(node.url, self.context) for node in caller._nodes}
         self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
         # The settlements and releases that callers are sending, with each caller's thread.
         self.endings: dict[threading.Event, int] = {}
@@ -248,12 +251,11 @@ class Cluster(_Caller):
     def __exit__(self, *_: object) -> None:
         self._close()
 
-    def __getstate__(self) -> dict[str, Any]:
-        """A copy has no connections."""
-        return vars(self) | {"_by_process": {}}
-
     def _close(self) -> None:
-        """Waits for settlements and releases, and closes the connections. A later call opens new ones."""
+        """Waits for settlements and releases, and closes the connections. A later call opens new ones.
+
+        Raises `OutcomeUnknown` if some settlements still have no response after one timeout.
+        """
         for has_ended, caller in self._own.endings.copy().items():
             # A signal handler would wait for the call that it has interrupted.
             if caller != threading.get_ident():
@@ -261,8 +263,11 @@ class Cluster(_Caller):
         for thread in list(self._own.threads):
             if thread.is_alive():
                 thread.join()
-        for pool in self._own.pools.values():
-            pool.close()
+        try:
+            self._resender.finish(self._timeout)
+        finally:
+            for pool in self._own.pools.values():
+                pool.close()
 
     @property
     def _own(self) -> _Resources:
@@ -310,11 +315,14 @@ class Cluster(_Caller):
     async def _exchange(self, attempt: _Attempt) -> _Answer:
         is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or http.client.HTTPConnection.debuglevel > 0
         if is_hooked and _is_http_replaced():
-            return _exchange_unwatched(attempt, self._context)
+            return _exchange_unwatched(attempt, self._own.context)
         message = None if is_hooked else _message(attempt)
         pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)
+            if failure := attempt.late_connection():
+                pool.keep(connection)
+                raise failure
             try:
                 answer, is_reusable = connection.ask_directly(attempt, message) if message else connection.ask(attempt)
             except builtins.BaseException:
@@ -372,14 +380,21 @@ class Cluster(_Caller):
         The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
         single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
         """
-        return tuple(_result_of(_atomic_request(self, requests, key).send(wait)))
+        return tuple(_result_of(_AtomicRequest(self, requests, key).send(wait)))
 
-    def _batch(
-        self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
-    ) -> list[_Result | HoldfastError]:
-        """Sends any number of requests in parts, and returns the result or error of each, in their order.
+    def _batch(self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None) -> list[_Result | Refused]:
+        """Sends any number of requests in parts, and returns the result or refusal of each, in their order.
 
-        A batch is not atomic.
+        After any other error, it raises `IncompleteBatch`, which has all results. A batch is not atomic.
         `wait`: each part waits up to so many seconds for the end of its commands' messages and effects.
         """
-        return _result_of(_perform_batch(self, requests, wait=wait))
+        return _result_of(_complete_batch(self, requests, wait))
+
+
+def _blocking_copy(caller: _Caller) -> Cluster:
+    """A client with the same nodes and settings, for a thread that may outlive an event loop."""
+    if isinstance(caller, Cluster):
+        return caller
+    copy = Cluster.__new__(Cluster)
+    vars(copy).update(vars(caller), _by_process=vars(caller).setdefault("_by_process", {}))
+    return copy
