@@ -83,6 +83,7 @@ nav:
           - docs/guides/charge-a-customer.md
           - docs/guides/ledgers.md
           - docs/guides/paid-streams.md
+          - docs/guides/expiring-credits.md
       - Tutorials:
           - docs/start/first-cluster.md
           - docs/start/python-service.md
