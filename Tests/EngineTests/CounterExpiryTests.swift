@@ -67,7 +67,18 @@ import Testing
         #expect(try owner(in: cluster).openWork.isEmpty)
     }
 
-    /// The timer is suspended, so it is late however many ticks pass.
+    @Test func `a restore suspends no timer of a built-in kind`() throws {
+        var runtime = KindRuntime(Counter.self)
+        runtime.isBuiltIn = true
+        let cluster = try ThreeEngines(runtime, shards: 1)
+        #expect(try send(request(Counter.Add(by: 3, expiresIn: 1)), to: cluster) == ["3"])
+        try cluster.order(.holdTimers(before: cluster.now.nanoseconds / 1_000_000 + 2_000))
+        try cluster.pass(.seconds(3))
+        #expect(try owner(in: cluster).openWork.isEmpty)
+        #expect(try balance(cluster) == "0")
+    }
+
+    /// The kind counts as an application's here. Its timer is suspended, so it is late however many ticks pass.
     @Test func `a command after the window's end counts in a new one, although the timer is late`() throws {
         let later = [(try request(add), "1"), (try request(Counter.Increment(by: 1)), "1")]
         for (command, reply) in later + [(try request(Counter.SetBalance(to: 1)), "0")] {

@@ -26,14 +26,17 @@ extension Engine {
         guard replica.servingTerm != nil else { return }
         answerFlowWaiters(of: replica)
         guard mayServe(replica) else { return }
-        let items = replica.shard.takeWork(at: now, wall: time, except: suspendedWork)
+        let isBuiltIn = replica.shard.runtime.isBuiltIn
+        let items = replica.shard.takeWork(at: now, wall: time, except: suspendedWork(isBuiltIn: isBuiltIn))
         for item in items { begin(item, of: replica) }
     }
 
-    private var suspendedWork: SuspendedWork {
-        SuspendedWork(
-            handlers: directory?.pausedEffects ?? [],
-            timersBefore: (directory?.timersHeldBefore).map { WallTime(milliseconds: $0) })
+    /// A restore suspends only an application's timers. Those of the built-in kinds end what has expired, so they
+    /// cannot be obsolete.
+    private func suspendedWork(isBuiltIn: Bool) -> SuspendedWork {
+        let end = isBuiltIn ? nil : directory?.timersHeldBefore
+        return SuspendedWork(
+            handlers: directory?.pausedEffects ?? [], timersBefore: end.map { WallTime(milliseconds: $0) })
     }
 
     private func begin(_ item: WorkItem, of replica: ShardReplica) {
@@ -99,7 +102,7 @@ extension Engine {
     func fireTimersBeforeRead(of entity: [UInt8], in replica: ShardReplica) -> Bool {
         guard replica.shard.hasOverdueTimer(entity, wall: time, at: now), !isFenced(replica), !disk.isImpaired,
             let due = replica.shard.nextTimerBeforeCommands(of: entity)?.due,
-            due >= (directory?.timersHeldBefore ?? .min)
+            due >= (suspendedWork(isBuiltIn: replica.shard.runtime.isBuiltIn).timersBefore?.milliseconds ?? .min)
         else { return true }
         return fireOverdueTimers(of: entity, in: replica)
     }

@@ -21,7 +21,8 @@ package struct KindRuntime: Sendable {
     package var form: KindForm?
     /// The types by which expressions compare the state's fields. Nil for built-in kinds, and if it cannot be derived.
     package var stateSchema: JSONValue?
-    /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost.
+    /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost, and a
+    /// restore does not suspend its timers.
     package var isBuiltIn = false
     /// Whether states without a version can be used, as the kind has never changed.
     package let isSteady: Bool

@@ -234,9 +234,9 @@ struct TimersRelease: AsyncParsableCommand {
         commandName: "release",
         abstract: "Release the timers that a restore has suspended.",
         discussion: """
-            After a restore, timers that were already due are suspended, as their commands may be obsolete. Later \
-            timers fire as usual. `cluster status` counts the suspended timers, and `entity timers KIND ID` shows or \
-            cancels those of an entity.
+            After a restore, an application's timers that were already due are suspended, as their commands may be \
+            obsolete. Later timers fire as usual, and so do those of counters and ledgers. `cluster status` counts \
+            the suspended timers, and `entity timers KIND ID` shows or cancels those of an entity.
             """)
 
     @OptionGroup var cluster: ClusterOptions
