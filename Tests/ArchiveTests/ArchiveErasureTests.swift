@@ -33,7 +33,7 @@ import Testing
             }
             if retained != nil { try await test.awaitTrimming(through: 50, of: "alice") }
             let before = try await test.moment()
-            let revision = try await test.wallets["alice"].erase()
+            let revision = try await test.wallets["alice"].erase().revision
             try await archiver.round()
             #expect(test.hasBytes("secret", in: test.path))
             #expect(try await test.archive.status().pendingErasures == 1)

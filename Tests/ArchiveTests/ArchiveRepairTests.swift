@@ -334,7 +334,7 @@ import Testing
             _ = try await test.wallets["bob"].erase()
             for id in ["a", "alice", "bob"] { try await test.add(2, to: id, note: id == "alice" ? "secret" : "") }
             try await test.archiver().round()
-            var options = RestoreOptions()
+            var options = RestoreOptions.withoutList
             options.shards = ["wallet": 8]
             try await Backups.restore(archive: test.path, to: test.folder + "/new", options: options)
             let (node, wallets) = try await ArchivedNode.start(test.folder + "/new")
@@ -342,7 +342,7 @@ import Testing
             let list = try await node.erasures()
             await node.stop()
 
-            #expect(try await test.archive.erase(list).entities == 1)
+            #expect(try await test.archive.erase(list, applying: [list.cluster]).entities == 1)
             #expect(!["alice", "secret", "hidden"].contains { test.hasBytes($0, in: test.path) })
             let again = try await test.archive.erase(list)
             #expect(again.entities == 0 && again.objects == 0)
@@ -360,7 +360,8 @@ import Testing
             try await archiver.round()
             let (node, wallets) = try await ArchivedNode.start(try await test.restore())
             _ = try await wallets["a"].erase()
-            #expect(try await test.archive.erase(try await node.erasures()).entities == 1)
+            let list = try await node.erasures()
+            #expect(try await test.archive.erase(list, applying: [list.cluster]).entities == 1)
             await node.stop()
             try await test.add()
             try await archiver.round()

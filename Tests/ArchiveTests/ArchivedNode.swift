@@ -135,15 +135,16 @@ struct ArchivedNode {
         await test.node.stop()
     }
 
-    static func start(_ folder: String, retaining count: Int? = nil, isTagged: Bool = false) async throws -> (
-        Node, EntityCollection<Wallet>
-    ) {
+    static func start(_ folder: String, retaining count: Int? = nil, isTagged: Bool = false, skew: Duration = .zero)
+        async throws -> (Node, EntityCollection<Wallet>)
+    {
         var configuration = NodeConfiguration(dataDirectory: folder)
         configuration.listenAddress = "127.0.0.1:0"
         configuration.logger.logLevel = .error
         (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (10, count)
         configuration.engine.unreadEntriesMax = 0
         configuration.createsKindsWithoutTags = !isTagged
+        configuration.clockSkew = skew
         let node = try await Node.start(configuration, kinds: [Wallet.self, Counter.self])
         try await node.waitUntilReady()
         return (node, try await node.entities(Wallet.self, shards: 2))
@@ -219,7 +220,8 @@ struct ArchivedNode {
     /// The balances after `journal restore --partial`.
     func partlyRestored(_ ids: [String]) async throws -> [Int] {
         let target = folder + "/" + UUID().uuidString
-        try Backups.restore(try await archive.writeJournal(in: target + "-draft", isPartial: true).path, to: target)
+        let journal = try await archive.writeJournal(in: target + "-draft", isPartial: true)
+        try Backups.restore(journal.path, to: target, options: .withoutList)
         return try await Self.balances(ids, in: target)
     }
 
@@ -232,7 +234,7 @@ struct ArchivedNode {
         let target = folder + "/" + UUID().uuidString
         let journal = try await Archive.open(store).writeJournal(in: target + "-draft", until: until)
         try Backups.verify(journal.path, kinds: [Wallet.self])
-        try Backups.restore(journal.path, to: target)
+        try Backups.restore(journal.path, to: target, options: .withoutList)
         return target
     }
 
@@ -278,6 +280,14 @@ struct ArchivedNode {
         (FileManager.default.subpaths(atPath: folder) ?? []).contains {
             FileManager.default.contents(atPath: "\(folder)/\($0)")?.range(of: Data(text.utf8)) != nil
         }
+    }
+}
+
+extension RestoreOptions {
+    static var withoutList: RestoreOptions {
+        var options = RestoreOptions()
+        options.skipsErasures = true
+        return options
     }
 }
 

@@ -13,7 +13,7 @@ import Testing
 
 @testable import HoldfastArchive
 
-/// A list of erasures removes from a copy what was certainly erased, and names what may have been.
+/// A list of erasures removes what the copy's own cluster has erased, and asks the operator about all other clusters.
 @Suite(.queued, .endsIfHung) struct ErasureListTests {
     @Test(arguments: [nil, 20])
     func `a tag that is erased after a restore leaves the copies of the old cluster`(retained: Int?) async throws {
@@ -39,73 +39,142 @@ import Testing
             #expect(try await ArchivedNode.balances(ids, in: try await test.restore(reused).folder) == [2, 2, 2])
 
             let list = try await test.node.erasures()
-            #expect(try await test.archive.erase(list).entities == 2)
+            #expect(try await test.archive.erase(list, applying: [list.cluster]).entities == 2)
             #expect(try await test.archive.erase(list).entities == 0)
             #expect(!["secret", ids[1]].contains { test.hasBytes($0, in: test.path) })
             #expect(try await test.restored(ids) == [0, 0, 30])
         }
     }
 
-    @Test func `a staging copy's erasure covers only the backups that cannot show that production ran on`() async throws
-    {
+    @Test(arguments: [-1, 1])
+    func `another cluster's erasure changes nothing until the operator has decided`(days: Int) async throws {
         try await ArchivedNode.run(isTagged: true) { test in
             let ids = ["old:@acme", "new:@acme"]
             try await test.add(to: ids[0])
-            let before = try await test.backUp()
-            let (node, wallets) = try await ArchivedNode.start(try await test.restore(before).folder)
-            _ = try await test.moment()
-            try await test.add(to: "other:@globex")
-            let beside = try await test.backUp()
-            _ = try await test.moment()
-            #expect(try await wallets.prepareErasure(tag: "@acme").erase().unfinished == nil)
+            let copy = try test.restoreWithoutList(try await test.backUp()).folder
+            let (node, wallets) = try await ArchivedNode.start(copy, skew: .days(days))
+            try await wallets.prepareErasure(tag: "@acme").eraseAll()
             let list = try await node.erasures()
             await node.stop()
             _ = try await test.moment()
             try await test.add(to: ids[1])
             try await test.archiver().round()
+            let (backup, objects) = (try await test.backUp(), try await test.objects())
+            let files = Paths.entries(in: test.folder).sorted()
 
-            let (folder, report) = try await test.restore(try await test.backUp(), with: list)
-            #expect(report.notErased?.map(\.id).sorted() == ids.sorted())
-            #expect(try await ArchivedNode.balances(ids, in: folder) == [1, 1])
-            let erased = try await test.archive.erase(list)
-            #expect(erased.entities == 0 && erased.kept?.map(\.id) == ids.sorted())
-            #expect(try await test.restored(ids) == [1, 1])
+            var failures: [OperationFailure?] = []
+            for isDryRun in [false, true] {
+                failures += [
+                    await #expect(throws: OperationFailure.self) {
+                        try await test.restore(backup, with: list, .none, isDryRun: isDryRun)
+                    },
+                    await #expect(throws: OperationFailure.self) {
+                        try await test.archive.erase(list, isDryRun: isDryRun)
+                    },
+                ]
+            }
+            let failure = try #require(failures[0])
+            #expect(failures.allSatisfy { $0 == failure } && failure.code == "erasures-undecided")
+            let names = "wallet/new:@acme\(days < 0 ? " (looks newer)" : ""), wallet/old:@acme."
+            #expect(failure.message.contains("Cluster \(list.cluster) has 2 erasures (1 of tags), from 20"))
+            #expect(failure.message.contains("They name 2 entities of the copy: \(names)"))
+            #expect(
+                failure.remedies.map(\.options) == ["apply", "ignore"].map { ["--\($0)-erasures", list.cluster] })
+            #expect(try await test.objects() == objects)
+            #expect(Paths.entries(in: test.folder).filter { !$0.hasSuffix(".json") }.sorted() == files)
 
-            // This backup precedes the erasure, but shows that both clusters ran.
-            #expect(try await test.restore(beside, with: list).report.notErased?.map(\.id) == [ids[0]])
-            // By themselves, this backup and this list look like those of a cluster and its successor.
-            #expect(try await test.restore(before, with: list).report.removed?.map(\.id) == [ids[0]])
-            let file = try await test.node.erasures().keeping(list)
-            #expect(try await test.restore(before, with: file).report.notErased?.map(\.id) == [ids[0]])
+            for (decision, balances) in [(ArchivedNode.Decision.ignore, [1, 1]), (.apply, [0, 0])] {
+                let (node, wallets) = try await ArchivedNode.start(
+                    try await test.restore(backup, with: list, decision).folder)
+                for (id, balance) in zip(ids, balances) {
+                    #expect(try await wallets[id].state().state.balance == balance)
+                }
+                #expect(try await node.erasures().erasures.isEmpty == (decision == .ignore))
+                await node.stop()
+            }
+            #expect(try await test.archive.erase(list, ignoring: [list.cluster]).entities == 0)
+            #expect(try await test.archive.erase(list, applying: [list.cluster.uppercased()]).entities == 2)
+            #expect(try await test.restored(ids) == [0, 0])
         }
     }
 
-    @Test(arguments: [true, false])
-    func `the advice on a kept entity works, whether its erasure is still wanted or not`(isWanted: Bool) async throws {
-        try await ArchivedNode.run(isTagged: true) { test in
-            let id = "credit:@acme"
-            // An earlier erasure gives all clusters the same hash key, without which none could take an erasure over.
-            try await test.add(to: "trial:@acme")
-            try await test.wallets["trial:@acme"].erase()
-            try await test.add(to: id)
-            let monday = try await test.backUp()
-            #expect(try await test.wallets.prepareErasure(tag: "@acme").erase().erased == 1)
-            let file = try await test.node.erasures()
-            try await test.goOn(with: try test.restoreWithoutList(monday, shards: 8).folder)
-            try await test.archiver().round()
-            // The new cluster must not take the erasure over, not even in the shards that lack the entity.
-            let (folder, report) = try await test.restore(try await test.backUp(), with: file)
-            #expect(report.erased == 0 && report.notErased?.map(\.id) == [id] && report.notes == nil)
-            #expect(try await test.archive.erase(file).kept?.map(\.id) == [id])
+    @Test func `a cluster on which nobody has decided passes no erasure on`() async throws {
+        try await ArchivedNode.run { test in
+            let backup = try await test.backUp()
+            try await test.goOn(with: try test.restoreWithoutList(backup).folder)
+            try await test.add(to: "guest")
+            try await test.wallets["guest"].erase()
+            let list = try await test.node.erasures()
+            for (decision, count) in [(ArchivedNode.Decision.none, 0), (.apply, 1)] {
+                try await test.goOn(with: try await test.restore(backup, with: list, decision).folder)
+                #expect(try await test.node.erasures().count == count)
+            }
+        }
+    }
 
-            try await test.goOn(with: folder)
-            if isWanted { try await test.wallets[id].erase() }
-            // With a new file, nothing may ask for the old one, which would repeat an erasure that was undone.
-            let erased = try await test.archive.erase(try await test.node.erasures())
-            #expect(erased.kept == nil && erased.removed?.map(\.id) == (isWanted ? [id] : nil) && erased.notes == nil)
-            #expect(try await test.restored([id]) == [isWanted ? 0 : 1])
-            let later = try await test.restore(monday).report
-            #expect(later.removed?.map(\.id) == (isWanted ? [id] : nil) && later.notes == nil)
+    @Test func `a decision on an unknown cluster, or both decisions on one, are refused`() async throws {
+        try await ArchivedNode.run { test in
+            let list = try await test.node.erasures()
+            for (applied, ignored) in [(["typo"], []), ([list.cluster], [list.cluster])] {
+                let failure = #expect(throws: OperationFailure.self) {
+                    try ErasuresForCopy(list, cluster: .zero, applying: applied, ignoring: ignored)
+                }
+                #expect(failure?.kind == .usage)
+            }
+        }
+    }
+
+    @Test func `an erasure that follows one from a faster clock covers the ID's second life, but not its third`()
+        async throws
+    {
+        try await ArchivedNode.run { test in
+            let empty = try await test.backUp()
+            try await test.goOn(with: try test.restoreWithoutList(empty).folder, skew: .days(1))
+            try await test.add()
+            try await test.wallets["a"].erase()
+            try await test.goOn(with: try await test.restore(empty).folder)
+            let first = try await test.node.erasures()
+            try await test.add()
+            let second = try await test.backUp()
+            try await test.wallets["a"].erase()
+            try await test.add()
+            #expect(try await test.restore(second).report.erased == 1)
+            #expect(try await test.restore(try await test.backUp(), with: first, .none).report.erased == 0)
+        }
+    }
+
+    @Test(arguments: [nil, 5])
+    func `a restore without a list is refused once the copy records an erasure`(retained: Int?) async throws {
+        try await ArchivedNode.run(retaining: retained) { test in
+            func restore(_ backup: String, fetched: ErasureList? = nil) throws -> RestoreReport {
+                var options = RestoreOptions()
+                options.isDryRun = true
+                options.fetchedErasures = fetched.map { .success($0) }
+                return try Backups.restore(backup, to: test.folder + "/new", options: options)
+            }
+            // Added shards share a hash key, which they record like an erasure.
+            let wider = try test.restoreWithoutList(try await test.backUp(), shards: 4).folder + "/journal.db"
+            #expect(try restore(wider).notes == nil)
+            for id in ["a", "b"] { try await test.add(to: id) }
+            let clean = try await test.backUp()
+            #expect(try restore(clean, fetched: try await test.node.erasures()).erased == nil)
+
+            try await test.wallets["a"].erase()
+            try await test.add(40)
+            if retained != nil { try await test.awaitTrimming(through: 20) }
+            try await test.archiver().round()
+            let backup = try await test.backUp()
+            try await test.wallets["b"].erase()
+            var list = try await test.node.erasures()
+            #expect(await failureCode { try restore(backup) } == "erasures-missing")
+            let (archive, target) = (test.path, test.folder + "/new")
+            #expect(await failureCode { try await Backups.restore(archive: archive, to: target) } == "erasures-missing")
+            #expect(try restore(backup, fetched: list).removed?.map(\.id) == ["b"])
+
+            list.cluster = UniqueID.random().description
+            #expect(await failureCode { try restore(backup, fetched: list) } == "erasures-missing")
+            let report = try restore(clean, fetched: list)
+            #expect(report.erased == nil && report.notes?.first?.contains("are not applied") == true)
         }
     }
 
@@ -121,7 +190,7 @@ import Testing
             try await test.awaitTrimming(through: 20)
             let list = try await test.node.erasures()
             #expect(list.shards.flatMap(\.erased).map(\.time) == first.shards.flatMap(\.erased).map(\.time))
-            let report = try await test.restore(try await test.backUp(), with: list.keeping(first)).report
+            let report = try await test.restore(try await test.backUp(), with: list.keeping(first), .none).report
             #expect(report.erased == 0 && report.notErased == nil && report.notes == nil)
         }
     }
@@ -162,18 +231,19 @@ import Testing
             try await test.archiver().round()
             let (reused, own) = (try await test.backUp(), try await test.node.erasures())
             for list in [untagged, own] {
-                let (folder, report) = try await test.restore(reused, with: list)
+                let (folder, report) = try await test.restore(reused, with: list, .none)
                 #expect(report.erased == 0 && report.notErased == nil)
                 #expect(try await ArchivedNode.balances(ids, in: folder) == ids.map { _ in 1 })
             }
             // This copy has tags too, but it still has the old entities.
-            #expect(try await test.restore(fork + "/journal.db", with: own).report.erased == ids.count)
+            #expect(try await test.restore(fork + "/journal.db", with: own, .apply).report.erased == ids.count)
 
             try await test.goOn(with: try await test.restore(reused, shards: 8).folder)
             for id in ids.prefix(6) { try await test.wallets[id].erase() }
             let expected = ids.indices.map { $0 < 6 ? 0 : 1 }
             #expect(try await ArchivedNode.balances(ids, in: try await test.restore(reused).folder) == expected)
-            #expect(try await test.archive.erase(try await test.node.erasures()).entities == 6)
+            let last = try await test.node.erasures()
+            #expect(try await test.archive.erase(last, applying: [last.cluster]).entities == 6)
             #expect(try await test.restored(ids) == expected)
         }
     }
@@ -242,7 +312,8 @@ import Testing
 
             // Another cluster's list says nothing about what the backup's cluster has erased since.
             try await test.goOn(with: plain.folder)
-            let other = try await test.restore(backup, with: try await test.node.erasures().keeping(list)).report
+            let other = try await test.restore(backup, with: try await test.node.erasures().keeping(list), .apply)
+                .report
             #expect(try time(other) == time(listed) && other.laterErasures?.cluster == plain.report.cluster)
             list.completeUntil = nil
             let undated = try await test.restore(backup, with: list).report
@@ -265,29 +336,25 @@ import Testing
         }
     }
 
-    @Test func `erasures without times cover the copies of their own history, and name the others`() async throws {
+    @Test func `an erasure without a time needs a decision unless its revision orders it`() async throws {
         try await ArchivedNode.run { test in
             try await test.add(to: "a")
-            let ancestor = try await test.backUp()
+            let backup = try await test.backUp()
             try await test.archiver().round()
-            let sibling = try test.restoreWithoutList(ancestor).folder + "/journal.db"
-            try await test.goOn(with: try test.restoreWithoutList(ancestor).folder)
-            let own = try await test.backUp()
             try await test.wallets["a"].erase()
             var list = try await test.node.erasures()
             list.shards[0].erased[0].time = nil
-            var old = list
-            old.completeUntil = nil
-            old.restoredFrom = nil
-            for (backup, list, isErased) in [
-                (own, list, true), (ancestor, list, true), (sibling, list, false), (own, old, true),
-                (ancestor, old, false),
-            ] {
-                let report = try await test.restore(backup, with: list).report
-                #expect(report.erased == (isErased ? 1 : 0) && report.notErased?.map(\.id) == (isErased ? nil : ["a"]))
+            #expect(try await test.restore(backup, with: list, .none).report.erased == 1)
+
+            // As if a recovery had lost the erasure, and the entity had gone on.
+            list.shards[0].erased[0].revision = 0
+            let failure = await #expect(throws: OperationFailure.self) {
+                try await test.restore(backup, with: list, .none)
             }
-            #expect(try await test.archive.erase(old).kept?.map(\.id) == ["a"])
-            #expect(try await test.archive.erase(list).entities == 1)
+            #expect(failure?.message.contains("the copy's own, has 1 erasure, 1 without a time") == true)
+            #expect(await failureCode { try await test.archive.erase(list) } == "erasures-undecided")
+            #expect(try await test.restore(backup, with: list, .ignore).report.erased == 0)
+            #expect(try await test.restore(backup, with: list, .apply).report.erased == 1)
         }
     }
 
@@ -309,16 +376,16 @@ import Testing
         let hash = String(Erasure.hash(Array("credit:@acme".utf8), shard.pepper), radix: 16)
         #expect(list.count == 1 && shard.erased.contains { $0.entity == hash && $0.revision == 2 })
         var listed = ListedErasures()
-        let copy = CopyOrigin(cluster: try #require(UniqueID(list.cluster)), copiedUntil: nil)
-        for part in list.parts(for: copy) { listed.add(part.erasures) }
+        let cluster = try #require(UniqueID(list.cluster))
+        for part in try ErasuresForCopy(list, cluster: cluster).parts { listed.add(part.erasures) }
         func verdict(_ name: String, year: Int64) -> ErasureVerdict {
             let (id, time) = (Array(name.utf8), WallTime(milliseconds: (year - 1970) * 365 * 86_400_000))
-            return Judgement(of: id, LastWrite(time: time, revision: 1), by: listed.listings(of: id)) { _ in nil }
+            return Judgement(of: id, LastWrite(time: time, revision: 1), by: listed.listings(of: id)) { _ in [] }
                 .verdict
         }
         #expect(verdict("credit:@acme", year: 2026) == .covered)
         #expect(verdict("usage:@acme:1", year: 2026) == (hasTags ? .covered : .unaffected))
-        #expect(verdict("usage:@acme:1", year: 2028) == (hasTags ? .writtenLater : .unaffected))
+        #expect(verdict("usage:@acme:1", year: 2028) == (hasTags ? .undecided : .unaffected))
         #expect(verdict("usage:@acme-labs:1", year: 2026) == .unaffected)
     }
 }
@@ -347,39 +414,48 @@ extension ArchivedNode {
         return target
     }
 
+    /// What the operator says about the cluster that has saved a list last.
+    enum Decision { case none, apply, ignore }
+
     /// - Parameter list: nil for that of the running cluster.
     func restore(
-        _ backup: String, with list: ErasureList? = nil, shards: Int? = nil, addsTags: Bool = false,
-        isDryRun: Bool = false
+        _ backup: String, with list: ErasureList? = nil, _ decision: Decision = .apply, shards: Int? = nil,
+        addsTags: Bool = false, isDryRun: Bool = false
     ) async throws -> (folder: String, report: RestoreReport) {
-        let file = "\(folder)/\(UUID().uuidString).json"
         let erasures = if let list { list } else { try await node.erasures() }
-        try Data(try JSON.encode(erasures)).write(to: URL(filePath: file))
-        return try restore(backup, erasuresFile: file, shards: shards, addsTags: addsTags, isDryRun: isDryRun)
+        var options = RestoreOptions()
+        options.erasuresFile = try save(erasures)
+        if decision == .apply { options.appliedErasures = [erasures.cluster] }
+        if decision == .ignore { options.ignoredErasures = [erasures.cluster] }
+        if addsTags { options.taggedKinds = [Wallet.kind] }
+        options.isDryRun = isDryRun
+        return try restore(backup, options, shards: shards)
     }
 
     func restoreWithoutList(_ backup: String, shards: Int? = nil) throws -> (folder: String, report: RestoreReport) {
-        try restore(backup, erasuresFile: nil, shards: shards, addsTags: false, isDryRun: false)
+        try restore(backup, .withoutList, shards: shards)
     }
 
-    private func restore(_ backup: String, erasuresFile: String?, shards: Int?, addsTags: Bool, isDryRun: Bool) throws
-        -> (
-            folder: String, report: RestoreReport
-        )
-    {
+    func restore(_ backup: String, _ options: RestoreOptions, shards: Int?) throws -> (
+        folder: String, report: RestoreReport
+    ) {
         let target = folder + "/" + UUID().uuidString
-        var options = RestoreOptions()
-        options.erasuresFile = erasuresFile
+        var options = options
         options.kinds = [Wallet.self]
-        options.isDryRun = isDryRun
         options.shards[Wallet.kind] = shards
-        if addsTags { options.taggedKinds = [Wallet.kind] }
         return (target, try Backups.restore(backup, to: target, options: options))
     }
 
+    /// - Returns: the file's path.
+    func save(_ list: ErasureList) throws -> String {
+        let file = "\(folder)/\(UUID().uuidString).json"
+        try Data(try JSON.encode(list)).write(to: URL(filePath: file))
+        return file
+    }
+
     /// Replaces the cluster with a restored one.
-    mutating func goOn(with restored: String, retaining count: Int? = nil) async throws {
+    mutating func goOn(with restored: String, retaining count: Int? = nil, skew: Duration = .zero) async throws {
         await node.stop()
-        (node, wallets) = try await Self.start(restored, retaining: count)
+        (node, wallets) = try await Self.start(restored, retaining: count, skew: skew)
     }
 }

@@ -10,39 +10,20 @@ import Testing
 
 @testable import HoldfastArchive
 
-/// Customers are erased and sign up again, while their cluster is restored from any of its backups. Applying the list
-/// to any copy must remove no living customer, and must remove or name every erased one.
+/// Clusters with different clocks run beside each other, and are restored from each other's backups. Customers are
+/// erased in any of them, and sign up again. All lists are saved into one file.
+///
+/// No restore or `archive erase` may remove a living customer or keep an erased one, unless the operator chose that.
 @Suite(.queued, .endsIfHung) struct ErasureModelTests {
-    enum Hazard: Sendable {
-        /// Some restores get no list.
-        case forgottenList
-        /// Some erasures are mistakes, and are undone at once by a restore of the last backup.
-        case undoneErasure
-        /// Another cluster erases customers, and the nightly job saves its list into the file.
-        case stagingCopy, unrelatedCluster
-        /// The cluster is sometimes replaced by an import of its export. This must cause no warning.
-        case imports
-        /// The lists have what these releases have saved.
-        case listsOf090, listsOf0100
-    }
-
     struct Case: Sendable {
         var seed: UInt64
-        /// Whether the operator saves each list into one file. Otherwise every restore gets a new list, which must have
-        /// inherited all earlier ones.
-        var keepsFile = true
         var retained: Int?
-        /// A history without any is healthy, and must cause no warning.
-        var hazards: [Hazard] = []
+        /// Whether the lists are those of release 0.9, which lack the times of IDs. The clocks agree then.
+        var lacksTimes = false
     }
 
     static let cases: [Case] = [
-        Case(seed: 12, keepsFile: false), Case(seed: 1, retained: 5),
-        Case(seed: 3, hazards: [.undoneErasure]),
-        Case(seed: 5, retained: 5, hazards: [.forgottenList, .undoneErasure]),
-        Case(seed: 2, hazards: [.stagingCopy]), Case(seed: 4, hazards: [.unrelatedCluster]),
-        Case(seed: 6, hazards: [.listsOf090]), Case(seed: 7, hazards: [.listsOf0100]),
-        Case(seed: 8, keepsFile: false, hazards: [.imports]),
+        Case(seed: 1), Case(seed: 2), Case(seed: 3), Case(seed: 4, retained: 5), Case(seed: 5, lacksTimes: true),
     ]
 
     /// Each new seed repeats one of the cases.
@@ -53,201 +34,205 @@ import Testing
     }
 
     @Test(arguments: cases + newCases)
-    func `a list removes no living customer, and removes or names every erased one`(run: Case) async throws {
+    func `no living customer is removed and no erased one returns, unless the operator chose that`(run: Case)
+        async throws
+    {
         try await ArchivedNode.run(retaining: run.retained, isTagged: true) { test in
-            var life = Life(run, file: try await test.node.erasures())
-            try await life.backUp(test)
-            for _ in 0..<Life.steps { try await life.advance(&test) }
-            try await life.finish(test)
-            for backup in life.backups {
-                let (folder, report) = try await test.restore(backup.path, with: life.file)
-                let expected = life.check(backup.copy, report.removed, report.notErased, report.notes)
-                #expect(try await ArchivedNode.balances(Life.ids, in: folder) == expected.balances)
-            }
-            let archived = try #require(life.archived)
-            let plan = try await test.archive.erase(life.file, isDryRun: true)
-            let done = try await test.archive.erase(life.file)
-            #expect(plan.removed?.map(\.id) == done.removed?.map(\.id) && plan.kept?.map(\.id) == done.kept?.map(\.id))
-            let expected = life.check(archived, done.removed, done.kept, done.notes)
-            #expect(try await test.restored(Life.ids) == expected.balances)
+            var world = try await World(run, first: test)
+            do { try await world.live() } catch { Issue.record(error) }
+            for cluster in world.clusters { await cluster.test.node.stop() }
+            if Self.cases.contains(where: { $0.seed == run.seed }) { #expect(world.decisions.count == 2) }
         }
     }
 }
 
-/// What the operator has done so far, and what that means for each copy. It knows steps, but no times or clusters.
-private struct Life {
-    /// The wallets of a cluster or of a copy, each with the step that has created it.
+/// What has happened so far, and what that means for each copy. It knows steps, but no times.
+private struct World {
+    /// The wallets of a cluster or of a copy. A wallet's life is the step that has created it.
     struct Copy {
-        var wallets: [String: (balance: Int, created: Int)] = [:]
+        var cluster: String
+        var wallets: [String: (balance: Int, life: Int)] = [:]
         var shards = 2
         /// The step in which the copy was taken.
         var taken = 0
 
-        var balances: [Int] { Life.ids.map { wallets[$0]?.balance ?? 0 } }
+        var balances: [Int] { World.ids.map { wallets[$0]?.balance ?? 0 } }
     }
 
-    static let steps = 40
-    static let tags = ["@a", "@b"]
-    static let ids = tags.flatMap { tag in (0..<2).map { "\($0):\(tag)" } }
+    /// What one cluster has erased.
+    struct Erasures {
+        var lives: Set<Int> = []
+        /// The last step in which it has erased each ID, or its tag.
+        var steps: [String: Int] = [:]
+        /// The IDs that its list may name, which includes inherited erasures.
+        var listed: Set<String> = []
+    }
+
+    static let steps = 60
+    static let ids = ["@a", "@b"].flatMap { tag in (0..<2).map { "\($0):\(tag)" } }
 
     private let run: ErasureModelTests.Case
     private var random: RandomGenerator
     private var step = 0
-    private var live = Copy()
-    /// The step in which the cluster of production was last replaced.
-    private var restored = 0
-    /// The last step in which production has erased each ID.
-    private var erasures: [String: Int] = [:]
-    private(set) var file: ErasureList
-    private(set) var backups: [(path: String, copy: Copy)] = []
-    private(set) var archived: Copy?
+    private(set) var clusters: [(test: ArchivedNode, state: Copy)]
+    private var erasures: [String: Erasures] = [:]
+    private var file: ErasureList
+    private var backups: [(path: String, copy: Copy)] = []
+    /// The answers that the operator has given, to show that a run has met both.
+    private(set) var decisions: Set<Bool> = []
 
-    init(_ run: ErasureModelTests.Case, file: ErasureList) {
+    init(_ run: ErasureModelTests.Case, first: ArchivedNode) async throws {
         self.run = run
-        self.file = file
         random = RandomGenerator(seed: run.seed)
+        file = try await first.node.erasures()
+        clusters = [(first, Copy(cluster: file.cluster))]
     }
 
-    /// Checks what a restore or `archive erase` has reported.
-    /// - Returns: what must be left of the copy.
-    func check(
-        _ copy: Copy, _ removed: [RestoreReport.Removed]?, _ kept: [RestoreReport.NotErased]?, _ notes: [String]?
-    )
-        -> Copy
-    {
-        let (removed, kept) = (Set((removed ?? []).map(\.id)), Set((kept ?? []).map(\.id)))
-        let context: Comment = "the copy of step \(copy.taken), in step \(step)"
-        // A wallet that its cluster still had after an erasure was brought back by a restore, and lives there.
-        let erasedSince = Set(copy.wallets.keys.filter { erasures[$0] ?? -1 > copy.taken })
-        let everErased = Set(copy.wallets.filter { erasures[$0] ?? -1 > $1.created }.keys)
-        #expect(removed.isSubset(of: erasedSince), context)
-        #expect(everErased.isSubset(of: removed.union(kept)), context)
-        #expect(removed.isDisjoint(with: kept), context)
-        // The copy of an earlier cluster cannot tell production from a staging copy that ran beside it.
-        let hasRival = run.hazards.contains(.stagingCopy) && copy.taken <= restored
-        if !hasRival, Set(run.hazards).isDisjoint(with: [.listsOf090, .listsOf0100]) {
-            #expect(removed == erasedSince, context)
+    mutating func live() async throws {
+        try await backUp(0)
+        for _ in 0..<Self.steps / 2 { try await advance() }
+        let (test, state) = clusters[clusters.count - 1]
+        try await test.archiver().round()
+        var archived = state
+        archived.taken = step
+        for _ in 0..<Self.steps / 2 { try await advance() }
+
+        for backup in backups.suffix(6) {
+            let (folder, left) = try await restore(backup)
+            #expect(try await ArchivedNode.balances(Self.ids, in: folder) == left.balances)
         }
-        if run.hazards.allSatisfy({ $0 == .imports }) { #expect(kept.isEmpty && notes == nil, context) }
-        var left = copy
-        for id in removed { left.wallets[id] = nil }
-        return left
+        let (left, _) = try await decide(on: archived) { [file] applied, ignored in
+            try await test.archive.erase(file, applying: applied, ignoring: ignored).removed
+        }
+        #expect(try await test.restored(Self.ids) == left.balances)
     }
 
-    mutating func advance(_ test: inout ArchivedNode) async throws {
+    private mutating func advance() async throws {
         step += 1
         let id = try #require(Self.ids.randomElement(using: &random))
-        switch Int.random(in: 0..<13, using: &random) {
-        case 0..<5:
-            let count = Int.random(in: 1...4, using: &random)
-            try await test.add(count, to: id)
-            live.wallets[id, default: (0, step)].balance += count
-        case 5..<7: try await backUp(test)
-        case 7: try await erase(id, byTag: true, &test)
-        case 8..<10: if live.wallets[id] != nil { try await erase(id, byTag: false, &test) }
-        case 10: try await eraseElsewhere(id, test)
-        default: try await restore(&test)
+        let position = Int.random(in: clusters.indices, using: &random)
+        switch Int.random(in: 0..<14, using: &random) {
+        case 0..<6:
+            let count = Int.random(in: 1...3, using: &random)
+            try await clusters[position].test.add(count, to: id)
+            clusters[position].state.wallets[id, default: (0, step)].balance += count
+        case 6..<8: try await backUp(position)
+        case 8: try await erase(id, byTag: true, in: position)
+        case 9..<12: if clusters[position].state.wallets[id] != nil { try await erase(id, byTag: false, in: position) }
+        default: try await startAnotherCluster()
         }
-        try await save(listOf: test.node)
     }
 
-    mutating func backUp(_ test: ArchivedNode) async throws {
-        try await trim(test)
-        live.taken = step
-        backups.append((try await test.backUp(), live))
+    private mutating func backUp(_ position: Int) async throws {
+        try await trim(position)
+        clusters[position].state.taken = step
+        backups.append((try await clusters[position].test.backUp(), clusters[position].state))
     }
 
-    /// Takes the last copies. Nothing shows that production has outlived the erasures that other clusters make next.
-    mutating func finish(_ test: ArchivedNode) async throws {
-        // The customer of the very last erasure must be alive, whatever the seed.
-        step += 1
-        let last = try #require(Self.ids.last)
-        try await test.add(1, to: last)
-        live.wallets[last, default: (0, step)].balance += 1
-        try await backUp(test)
-        try await archiveOnce(test)
-        for id in Self.ids { try await eraseElsewhere(id, test) }
-    }
-
-    private mutating func erase(_ id: String, byTag: Bool, _ test: inout ArchivedNode) async throws {
-        let isMistake = run.hazards.contains(.undoneErasure) && Bool.random(using: &random)
-        if isMistake {
-            try await backUp(test)
-            step += 1
+    /// It does not wait for the nodes, so some backups meet an unfinished erasure.
+    private mutating func erase(_ id: String, byTag: Bool, in position: Int) async throws {
+        let (test, state) = clusters[position]
+        if byTag {
+            let erasure = try await test.wallets.prepareErasure(tag: String(id.suffix(2)))
+            #expect(await erasure.erase(until: { nil }).unfinished == nil)
+        } else {
+            _ = try await test.node.questions(about: Wallet.kind).erase(id)
         }
-        if byTag { try await Self.eraseTag(of: id, in: test.wallets) } else { try await test.wallets[id].erase() }
+        var done = erasures[state.cluster] ?? Erasures()
         for other in Self.ids where byTag ? other.hasSuffix(id.suffix(2)) : other == id {
-            (live.wallets[other], erasures[other]) = (nil, step)
+            if let wallet = clusters[position].state.wallets.removeValue(forKey: other) {
+                done.lives.insert(wallet.life)
+            }
+            done.steps[other] = step
+            done.listed.insert(other)
         }
-        try await trim(test)
-        guard isMistake, let backup = backups.last else { return }
+        erasures[state.cluster] = done
+        try await trim(position)
         try await save(listOf: test.node)
-        live = backup.copy
-        try await test.goOn(with: try test.restoreWithoutList(backup.path).folder, retaining: run.retained)
-        try await backUp(test)
     }
 
-    private mutating func archiveOnce(_ test: ArchivedNode) async throws {
-        guard archived == nil else { return }
-        try await test.archiver().round()
-        live.taken = step
-        archived = live
-    }
-
-    private mutating func restore(_ test: inout ArchivedNode) async throws {
-        if step > Self.steps / 3 { try await archiveOnce(test) }
+    /// The other clusters run on, except for the oldest of three.
+    private mutating func startAnotherCluster() async throws {
         // The newest backups are the likeliest to have what is erased.
-        let backup = try #require(backups.suffix(3).randomElement(using: &random))
+        let backup = try #require(backups.suffix(4).randomElement(using: &random))
+        var test = clusters[0].test
         let shards = backup.copy.shards < 8 && Bool.random(using: &random) ? 2 * backup.copy.shards : nil
-        let folder: String
-        if run.hazards.contains(.forgottenList), Bool.random(using: &random) {
-            live = backup.copy
+        var (folder, state) = ("", backup.copy)
+        var inherited = erasures[state.cluster]?.listed ?? []
+        if Int.random(in: 0..<4, using: &random) == 0 {
             folder = try test.restoreWithoutList(backup.path, shards: shards).folder
-        } else if run.hazards.contains(.imports), Bool.random(using: &random) {
-            restored = step
-            return try await test.goOn(
-                with: try test.importExport(of: try await test.backUp()), retaining: run.retained)
         } else {
-            let plan = try await test.restore(backup.path, with: file, shards: shards, isDryRun: true).report
-            let report: RestoreReport
-            (folder, report) = try await test.restore(backup.path, with: file, shards: shards)
-            #expect(plan.removed?.map(\.id) == report.removed?.map(\.id) && plan.notes == report.notes)
-            live = check(backup.copy, report.removed, report.notErased, report.notes)
+            (folder, state) = try await restore(backup, shards: shards) { inherited.formUnion($0) }
         }
-        live.shards = shards ?? live.shards
-        restored = step
-        try await test.goOn(with: folder, retaining: run.retained)
-    }
-
-    /// Erases a customer in a cluster that runs beside production.
-    private mutating func eraseElsewhere(_ id: String, _ test: ArchivedNode) async throws {
-        var folder = test.folder + "/" + UUID().uuidString
-        if run.hazards.contains(.stagingCopy) {
-            folder = try test.restoreWithoutList(try #require(backups.randomElement(using: &random)).path).folder
-        } else if !run.hazards.contains(.unrelatedCluster) {
-            return
-        }
-        let (node, wallets) = try await ArchivedNode.start(folder, isTagged: true)
-        try await wallets[id].send(Wallet.Add(amount: 1))
-        // The file must show that both clusters ran, or else the copy looks like the successor of production.
+        let hours = run.lacksTimes ? 0 : Int.random(in: -2...2, using: &random)
+        (test.node, test.wallets) = try await ArchivedNode.start(
+            folder, retaining: run.retained, skew: .seconds(3_600 * hours))
+        state.cluster = try await test.node.erasures().cluster
+        state.shards = shards ?? state.shards
+        erasures[state.cluster] = Erasures(listed: inherited)
+        clusters.append((test, state))
+        if clusters.count > 3 { await clusters.removeFirst().test.node.stop() }
         try await save(listOf: test.node)
-        if Bool.random(using: &random) {
-            try await wallets[id].erase()
-        } else {
-            try await Self.eraseTag(of: id, in: wallets)
-        }
-        try await save(listOf: node)
-        await node.stop()
     }
 
-    private static func eraseTag(of id: String, in wallets: EntityCollection<Wallet>) async throws {
-        #expect(try await wallets.prepareErasure(tag: String(id.suffix(2))).erase().unfinished == nil)
+    /// - Parameter inherit: gets the IDs that the applied lists may name.
+    private mutating func restore(
+        _ backup: (path: String, copy: Copy), shards: Int? = nil, inherit: (Set<String>) -> Void = { _ in }
+    ) async throws -> (folder: String, left: Copy) {
+        let test = clusters[0].test
+        var (folder, options) = ("", RestoreOptions())
+        options.erasuresFile = try test.save(file)
+        let (left, named) = try await decide(on: backup.copy) { applied, ignored in
+            options.appliedErasures = Set(applied)
+            options.ignoredErasures = Set(ignored)
+            let made = try test.restore(backup.path, options, shards: shards)
+            folder = made.folder
+            return made.report.removed
+        }
+        inherit(named)
+        return (folder, left)
+    }
+
+    /// Runs an operation, decides at random on each cluster that it asks about, and checks what it then removes.
+    /// - Returns: what must be left of the copy, and the IDs that the applied lists may name.
+    private mutating func decide(
+        on copy: Copy, _ operation: (_ applied: [String], _ ignored: [String]) async throws -> [RestoreReport.Removed]?
+    ) async throws -> (left: Copy, named: Set<String>) {
+        let context: Comment = "the copy of step \(copy.taken), in step \(step)"
+        var (applied, ignored, removed) = ([String](), [String](), Set<String>())
+        do {
+            removed = Set(try await operation([], [])?.map(\.id) ?? [])
+        } catch let failure as OperationFailure where failure.code == "erasures-undecided" {
+            let asked = Set(failure.remedies.map { $0.options[1] })
+            // The file has the clusters in an order that does not depend on their random IDs.
+            for cluster in file.sections.map(\.cluster)
+            where asked.contains(cluster) && !(applied + ignored).contains(cluster) {
+                #expect(erasures[cluster]?.listed.isDisjoint(with: copy.wallets.keys) == false, context)
+                #expect(cluster != copy.cluster || run.lacksTimes, context)
+                let applies = Bool.random(using: &random)
+                decisions.insert(applies)
+                if applies { applied.append(cluster) } else { ignored.append(cluster) }
+            }
+            removed = Set(try await operation(applied, ignored)?.map(\.id) ?? [])
+        }
+        let own = Set(copy.wallets.keys.filter { erasures[copy.cluster]?.steps[$0] ?? -1 > copy.taken })
+        let named = Set(applied.flatMap { erasures[$0]?.listed ?? [] })
+        #expect(removed.isSubset(of: own.union(named)), context)
+        #expect(own.isSubset(of: removed) || ignored.contains(copy.cluster), context)
+        for (id, wallet) in copy.wallets where !removed.contains(id) {
+            let erasers = erasures.filter { $0.value.lives.contains(wallet.life) }.keys
+            #expect(erasers.allSatisfy(ignored.contains), "\(id) in \(context)")
+        }
+        var left = copy
+        for id in removed { left.wallets[id] = nil }
+        return (left, named)
     }
 
     /// Pushes everything that the customers have done out of the logs.
-    private func trim(_ test: ArchivedNode) async throws {
+    private func trim(_ position: Int) async throws {
         guard run.retained != nil else { return }
-        let sharding = Sharding(shards: live.shards, isTagged: true)
+        let (test, state) = clusters[position]
+        let sharding = Sharding(shards: state.shards, isTagged: true)
         for shard in Set(Self.ids.map { sharding.shard(of: Array($0.utf8)) }) {
             let filler = (0...).lazy.map { "filler\($0)" }.first { sharding.shard(of: Array($0.utf8)) == shard }
             try await test.add(20, to: try #require(filler))
@@ -257,15 +242,12 @@ private struct Life {
 
     private mutating func save(listOf node: Node) async throws {
         var list = try await node.erasures()
-        let isOf090 = run.hazards.contains(.listsOf090)
-        if isOf090 { (list.completeUntil, list.restoredFrom, list.mayLack) = (nil, nil, nil) }
-        for shard in list.shards.indices where isOf090 || run.hazards.contains(.listsOf0100) {
-            for position in list.shards[shard].erased.indices {
-                // Release 0.10.0 has no times for trimmed entries, for which these stand.
-                let isTrimmed = list.shards[shard].erased[position].index?.rawValue.isMultiple(of: 2) == true
-                if isOf090 || isTrimmed { list.shards[shard].erased[position].time = nil }
+        if run.lacksTimes {
+            list.completeUntil = nil
+            for shard in list.shards.indices {
+                for position in list.shards[shard].erased.indices { list.shards[shard].erased[position].time = nil }
             }
         }
-        file = run.keepsFile ? list.keeping(file) : list
+        file = list.keeping(file)
     }
 }

@@ -11,22 +11,14 @@ import Testing
 
 /// Saving a list of erasures never loses one.
 @Suite(.queued) struct ErasureFileTests {
-    private func list(of cluster: String, from ancestor: String? = nil, until: Int, _ erased: String...) throws
-        -> ErasureList
-    {
+    private func list(of cluster: String, until: Int, _ erased: String...) throws -> ErasureList {
         let shard = #"{"shard":"ledger/0","pepper":"\#(UniqueID.zero)","erased":[\#(erased.joined(separator: ","))]}"#
         let json = #"{"cluster":"\#(cluster)","completeUntil":\#(until),"shards":[\#(erased.isEmpty ? "" : shard)]}"#
-        var list = try JSON.decode(ErasureList.self, from: Array(json.utf8))
-        list.restoredFrom = try ancestor.map {
-            try JSON.decode([ErasureList.Ancestor].self, from: Array(#"[{"cluster":"\#($0)","time":1}]"#.utf8))
-        }
-        return list
+        return try JSON.decode(ErasureList.self, from: Array(json.utf8))
     }
 
-    /// - Returns: the unrelated clusters.
-    @discardableResult
-    private func save(_ list: ErasureList, to path: String, timeout: Duration = hangLimit) throws -> [String] {
-        try ErasureFile.save(list, to: path, timeout: timeout).unrelated
+    private func save(_ list: ErasureList, to path: String, timeout: Duration = hangLimit) throws {
+        _ = try ErasureFile.save(list, to: path, timeout: timeout)
     }
 
     private func erasure(_ hash: String, revision: Int = 2, time: Int? = nil) -> String {
@@ -65,15 +57,10 @@ import Testing
         #expect(new.keeping(new).earlier == nil)
     }
 
-    @Test func `saving names the unrelated clusters, but neither a successor nor an earlier empty cluster`() throws {
-        try withFile("") { path throws in
-            #expect(try save(try list(of: "one", until: 10, erasure("a")), to: path) == [])
-            #expect(try save(try list(of: "empty", until: 20), to: path) == ["one"])
-            #expect(try save(try list(of: "two", from: "one", until: 30), to: path) == [])
-            #expect(try save(try list(of: "three", from: "two", until: 40), to: path) == [])
-            #expect(try save(try list(of: "staging", until: 50, erasure("b")), to: path).contains("three"))
-            #expect(try save(try list(of: "three", from: "two", until: 60), to: path) == ["staging"])
-        }
+    @Test func `a list of release 0.11 opens, although it names its ancestors`() throws {
+        let shard = #"{"shard":"ledger/0","pepper":"\#(UniqueID.zero)","erased":[\#(erasure("a", time: 5))]}"#
+        let json = #"{"cluster":"two","shards":[\#(shard)],"restoredFrom":[{"cluster":"one","time":1}]}"#
+        try withFile(json) { path throws in #expect(try ErasureList(file: path).count == 1) }
     }
 
     @Test func `saving ignores the user's locks, and waits for another save only until the timeout`() throws {

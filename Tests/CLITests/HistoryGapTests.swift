@@ -47,18 +47,16 @@ import Testing
         }
     }
 
-    /// An entity that was erased at a revision, on a node that can serve only local reads of histories.
-    private struct ErasedHistory: RequestSender {
-        let erasure: UInt64
+    /// A node that fails every request alike, and counts them.
+    private final class FailingNode: RequestSender {
+        let failure: Failure
+        let requests = Atomic(0)
+
+        init(_ failure: Failure) { self.failure = failure }
 
         func perform(_ request: Request, timeout: Duration) async -> Response {
-            guard case .history(let history) = request, history.consistency == .local else {
-                return .failed(RequestFailure(.invalid, Failure(.noMajority, "the node is alone")))
-            }
-            guard history.after >= erasure else {
-                return .failed(RequestFailure(.invalid, Failure(.erased, "it was erased")))
-            }
-            return .json(EventPage(events: [], through: .zero, isLast: true))
+            requests.add(1, ordering: .relaxed)
+            return .failed(RequestFailure(.invalid, failure))
         }
 
         func entities<E: Entity>(_ kind: E.Type, shards: Int) -> EntityCollection<E> {
@@ -113,15 +111,17 @@ import Testing
         }
     }
 
-    @Test(arguments: Array(1...20) + [1_000_000, .max - 1, UInt64.max])
-    func `a local read finds the revision of an erasure without a leader`(erasure: UInt64) async {
-        for after in [0, erasure / 2, erasure - 1] {
-            let history = EntityHistory(kind: "counter", entity: [97], after: after, limit: 9, consistency: .local)
-            let failure = await #expect(throws: Failure.self) {
-                try await ErasedHistory(erasure: erasure).events(history, timeout: .zero)
-            }
-            #expect(failure?.code == .erased && failure?.resumeAfter == erasure)
-        }
+    @Test(arguments: [1, 1_000_000, UInt64.max], [true, false])
+    func `one read gives the revision of an erasure, also from a node of the previous release`(
+        erasure: UInt64, hasField: Bool
+    ) async {
+        var sent = Failure(.erased, hasField ? "it was erased" : "ask for events after revision \(erasure)")
+        if hasField { sent.resumeAfter = erasure }
+        let node = FailingNode(sent)
+        let history = EntityHistory(kind: "counter", entity: [97], after: 0, limit: 9, consistency: .local)
+        let failure = await #expect(throws: Failure.self) { try await node.events(history, timeout: .zero) }
+        let requests = node.requests.load(ordering: .relaxed)
+        #expect(failure?.code == .erased && failure?.resumeAfter == erasure && requests == 1)
     }
 
     @Test func `the command line names each gap, and goes on`() async throws {

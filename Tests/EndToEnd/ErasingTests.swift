@@ -1,5 +1,7 @@
 import Foundation
+import HoldfastClient
 import HoldfastJSON
+import HoldfastOperations
 import HoldfastProcesses
 import TestSupport
 import Testing
@@ -30,6 +32,40 @@ extension EndToEnd {
             }
         }
 
+        @Test(.needs("curl")) func `an erasure is pending in Swift and over HTTP while a node is down`() async throws {
+            try await Stage.run { stage in
+                var launch = try stage.launch("node1")
+                let port = try FreePorts.pick(1)[0]
+                launch.httpPort = port
+                let node = try await stage.start(launch)
+                _ = try await stage.start(stage.launch("node2", seeds: [node.address]))
+                let third = try await stage.start(stage.launch("node3", seeds: [node.address]))
+                _ = try await stage.run(
+                    ["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: node)
+                await third.stop()
+                try await stage.incrementEach("guest", 0..<4, at: node)
+
+                let cluster = try await Cluster.connect(to: [node.address])
+                try await cluster.closing { cluster in
+                    let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
+                    let one = try await counters["guest0"].erase()
+                    let many = try await counters.prepareErasure(prefix: "guest1").eraseAll()
+                    #expect(one.revision == 2 && !one.pending.isEmpty)
+                    #expect(many.erased == 1 && many.pending?.isEmpty == false)
+                    #expect([one.advice, many.advice].allSatisfy { $0?.contains("waitForErasures") == true })
+                    for target in ["/guest2", "?prefix=guest3&count=1"] {
+                        let url = "http://127.0.0.1:\(port)/v1/entities/counter\(target)"
+                        let words = ["--silent", "--request", "DELETE", "--write-out", " %{http_code}", url]
+                        let text = try await stage.run(words, executable: "curl").output
+                        #expect(text.hasSuffix(" 202") && text.contains(#""pending":[{"#), "\(text)")
+                        #expect(text.contains("is committed") && !text.contains("unfinished"), "\(text)")
+                    }
+                    _ = try await stage.restart(third)
+                    #expect(try await counters.waitForErasures(upTo: hangLimit).isEmpty)
+                }
+            }
+        }
+
         @Test func `nothing of an erased entity is left on any node, also on one that was away`() async throws {
             try await Stage.run { stage in
                 var nodes = try await stage.startThree()
@@ -42,20 +78,21 @@ extension EndToEnd {
                 nodes[2].kill()
                 _ = await nodes[2].waitForExit()
                 let erased = try await stage.run(
-                    ["entity", "erase", "counter", Self.name, "--yes", "--json"], at: nodes[0])
+                    ["entity", "erase", "counter", Self.name, "--yes", "--no-wait", "--json"], at: nodes[0])
                 let receipt = try JSONValue.parse(erased.output)
                 #expect(receipt["receipt"]?["revision"]?.integer == 31, "\(erased)")
-                #expect(receipt["pending"]?.array?.count == 1, "\(erased)")
+                #expect(receipt["pending"]?.array?.isEmpty == false, "\(erased)")
+                #expect(erased.exit == .code(79) && erased.errors.contains("erasure-pending"), "\(erased)")
                 try await expectClean([nodes[0], nodes[1]], "with a node away")
                 let repeated = try await stage.runToTimeout(
-                    ["entity", "erase", "counter", "--prefix", Self.name, "--yes", "--wait"], at: nodes[0],
-                    saying: "0 erased")
-                #expect(repeated.exit == .code(69) && repeated.output.contains("0 erased"), "\(repeated)")
+                    ["entity", "erase", "counter", "--prefix", Self.name, "--yes"], at: nodes[0], saying: "0 erased")
+                #expect(repeated.exit == .code(79) && repeated.output.contains("cannot be reached"), "\(repeated)")
+                #expect(repeated.errors.contains("run `holdfast entity erasure counter --wait`"), "\(repeated)")
 
                 nodes[2] = try await stage.restart(nodes[2])
-                let again = try await stage.run(
-                    ["entity", "erase", "counter", Self.name, "--yes", "--wait"], at: nodes[2])
+                let again = try await stage.run(["entity", "erase", "counter", Self.name, "--yes"], at: nodes[2])
                 #expect(again.exit == .code(0) && again.output.contains("revision 31"), "\(again)")
+                #expect(try traces(in: nodes[2].launch.data) == [])
                 try await expectClean(nodes, "once all are back")
 
                 let retried = try await stage.run(
@@ -103,9 +140,10 @@ extension EndToEnd {
                 #expect(try stage.content(list).range(of: Data(Self.name.utf8)) == nil)
 
                 let plain = try stage.launch("plain")
-                #expect(
-                    try await stage.run(["journal", "restore", "--from", backup, "--data", plain.data]).exit == .code(0)
-                )
+                let shortest = ["journal", "restore", "--from", backup, "--data", plain.data]
+                let fetched = try await stage.run(shortest + ["--dry-run", "--timeout", hangLimit.argument], at: node)
+                #expect(fetched.output.contains("To be removed: counter/\(Self.name)\n"), "\(fetched)")
+                #expect(try await stage.run(shortest + ["--erasures", "none"], at: node).exit == .code(0))
                 #expect(try traces(in: plain.data) != [], "the backup has her")
                 let launch = try stage.launch("restored")
                 let plan = try await stage.run([
@@ -136,13 +174,28 @@ extension EndToEnd {
                 let format = ISO8601DateFormatter()
                 format.formatOptions.insert(.withFractionalSeconds)
                 let time = format.string(from: before)
-                #expect(
-                    try await stage.run(["journal", "restore", "--from", later, "--data", past.data, "--until", time])
-                        .exit == .code(0))
+                let back = ["journal", "restore", "--from", later, "--data", past.data, "--until", time]
+                // The copy records an erasure, and another cluster runs at that address.
+                let refused = try await stage.run(back, at: restored)
+                #expect(refused.exit == .code(65) && refused.errors.contains(" --erasures FILE\n"), "\(refused)")
+                #expect(refused.errors.hasSuffix(" --erasures none\n"), "\(refused)")
+                #expect(try await stage.run(back + ["--erasures", "none"]).exit == .code(0))
                 let earlier = try await stage.start(past)
                 let old = try await stage.run(
                     ["counter", "increment", Self.name, "--by", "5", "--request-id", "\(Self.key)-3"], at: earlier)
                 #expect(old.exit == .code(65), "\(old)")
+
+                // The restored cluster's list names her too, and its error has the command that applies it.
+                let other = stage.folder + "/other.json"
+                #expect(try await stage.run(["cluster", "erasures", "--to", other], at: restored).exit == .code(0))
+                let asked = try await stage.run([
+                    "journal", "restore", "--from", backup, "--data", stage.folder + "/decided", "--erasures", other,
+                    "--dry-run",
+                ])
+                #expect(asked.exit == .code(65) && asked.errors.contains("counter/\(Self.name)"), "\(asked)")
+                let command = try #require(asked.errors.split(separator: "\n").first { $0.hasPrefix("  holdfast ") })
+                let applied = try await stage.run(command.split(separator: " ").dropFirst().map(String.init))
+                #expect(applied.output.contains("Removed: counter/\(Self.name)\n"), "\(applied)")
 
                 let wrong = try await stage.run([
                     "journal", "restore", "--from", backup, "--data", stage.folder + "/new", "--erasures",

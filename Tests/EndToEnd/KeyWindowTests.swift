@@ -41,7 +41,7 @@ extension EndToEnd {
                 _ = try await run("cluster", "backup", "--to", backup, at: node)
                 _ = try await run("journal", "export", "--data", node.launch.data, "--to", export)
                 let (restored, imported) = (try stage.launch("restored"), try stage.launch("imported"))
-                _ = try await run("journal", "restore", "--from", backup, "--data", restored.data)
+                _ = try await run("journal", "restore", "--from", backup, "--data", restored.data, "--erasures", "none")
                 _ = try await run("journal", "import", "--from", export, "--data", imported.data)
                 for launch in [restored, imported] { try await check(try await stage.start(launch)) }
 

@@ -115,7 +115,6 @@ extension EndToEnd {
                 var launch = try stage.launch("new", arguments: Ledgers.kinds)
                 launch.environment.merge(clock) { $1 }
                 let ledgers = Ledgers(stage: stage, node: try await start(launch, from: file, on: stage))
-                try await ledgers.run("timers release")
                 try await ledgers.expectContents(of: release, transferred: 0)
                 try await ledgers.run("journal verify")
             }
@@ -280,9 +279,9 @@ extension EndToEnd {
         }
 
         private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {
-            let command = file.hasSuffix(".jsonl") ? "import" : "restore"
+            let command = file.hasSuffix(".jsonl") ? ["import"] : ["restore", "--erasures", "none"]
             let made = try await stage.run(
-                ["journal", command, "--from", "\(stage.folder)/\(file)", "--data", launch.data],
+                ["journal"] + command + ["--from", "\(stage.folder)/\(file)", "--data", launch.data],
                 environment: launch.environment, executable: launch.executable)
             try #require(made.exit == .code(0), "\(made)")
             return try await stage.start(launch)

@@ -56,8 +56,8 @@ extension EndToEnd {
                     #expect(result.exit == .code(0), "\(command): \(result)")
                 }
                 let copy = try stage.launch("copy")
-                #expect(
-                    try await stage.run(["journal", "restore", "--from", backup, "--data", copy.data]).exit == .code(0))
+                let restore = ["journal", "restore", "--from", backup, "--data", copy.data, "--erasures", "none"]
+                #expect(try await stage.run(restore).exit == .code(0))
                 let log = try await stage.run(["cluster", "log"], at: stage.start(copy)).output
                 let rows = log.split(separator: "\n").dropFirst().map { $0.split(separator: " ") }
                 #expect(

@@ -62,6 +62,22 @@ import Testing
         #expect(failure.outcome == .unknown && !failure.failure.message.contains("nothing happened"))
     }
 
+    @Test(arguments: [9, 10] as [UInt16])
+    func `the failure for an erased history carries the erasure's revision`(version: UInt16) throws {
+        try send("sold")
+        let receipt: ErasureReceipt = try document(try erasure())
+        let history = EntityHistory(
+            kind: EffectTests.Shop.kind, entity: entity, after: 0, limit: 1, consistency: .linearizable)
+        let sent = Response.failed(try #require(history.failure(ifErasedAt: receipt.revision)))
+        var writer = ByteWriter()
+        writer.write(sent.spoken(in: version))
+        var reader = ByteReader(writer.bytes)
+        guard case .failed(let failed) = try reader.readResponse() else { throw LoneNode.Unanswered() }
+        #expect(writer.bytes.first == (version == 9 ? 4 : 9) && reader.isAtEnd)
+        #expect(failed.failure.resumeAfter == (version == 9 ? nil : receipt.revision))
+        #expect(failed.failure.message.hasSuffix(" \(receipt.revision)"))
+    }
+
     @Test func `a forwarded erasure whose answer is lost has an unknown outcome`() throws {
         try send("sold")
         let request = question(try erasure())

@@ -170,7 +170,7 @@ import Testing
             let before = try await check(after: 0)
             #expect(try await counter.state(asOf: before).state.balance == 0)
 
-            let origin = try await counter.erase()
+            let origin = try await counter.erase().revision
             #expect(await code { try await counter.state(asOf: before + .milliseconds(1)) } == .erased)
             try await fill(counters, Array(repeating: ("a", 1), count: 3))
             let between = try await check(after: origin)

@@ -116,7 +116,7 @@ import Testing
                 }
                 guard case .notCommitted? = error else { throw Broken() }
                 #expect(try await counters["alice"].send(Counter.Increment(by: 5)).reply == 5)
-                #expect(try await counters["alice"].erase() == 2)
+                #expect(try await counters["alice"].erase().revision == 2)
             }
             try await wait("a read in a cancelled task gets its response") {
                 (try? await inCancelledTask { try await node.clusterMap() }) != nil

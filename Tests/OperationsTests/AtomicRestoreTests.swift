@@ -75,7 +75,7 @@ import Testing
         }
         try Backups.restore(
             "\(folder)/backup", to: "\(folder)/wider",
-            options: RestoreOptions(shards: ["counter": 6], kinds: [Counter.self]))
+            options: RestoreOptions(shards: ["counter": 6], kinds: [Counter.self]).withoutList)
         try runImport(try exported())
         for name in ["wider", "imported"] {
             try await withCounters(in: name) { (counters, _) async throws in

@@ -117,7 +117,7 @@ import Testing
         let counter = try await node.entities(Counter.self, shards: 2)["erased-id"]
         var erasure: Task<UInt64, any Error>?
         try await backUp(node) {
-            erasure = erasure ?? Task { try await counter.erase() }
+            erasure = erasure ?? Task { try await counter.erase().revision }
             block("the overwriting") {
                 (try? rows("SELECT 1 FROM journal WHERE entity = 'erased-id'", in: "one/journal.db")) == []
             }
@@ -140,7 +140,7 @@ import Testing
 
         var options = RestoreOptions()
         options.kinds = [DoubleTally.self]
-        try Backups.restore("\(folder)/backup", to: "\(folder)/two", options: options)
+        try Backups.restore("\(folder)/backup", to: "\(folder)/two", options: options.withoutList)
         let restored = try await start("two", DoubleTally.self)
         #expect(try await restored.entities(DoubleTally.self, shards: 1)["t"].state().state.marks == 2)
         await restored.stop()
@@ -192,7 +192,8 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try await writePlaceholder(isTrimmed: true)
         #expect(throws: OperationFailure.self) { try Backups.verify("\(folder)/one/journal.db") }
-        let report = try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions())
+        let report = try Backups.restore(
+            "\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions().withoutList)
         #expect(report.notes?.contains { $0.contains("placeholder") } == true)
     }
 }

@@ -59,13 +59,13 @@ import Testing
         _ = try await Backups.copy(
             cluster, into: "\(folder)/backup", within: hangLimit,
             released: {
-                erasure = erasure ?? Task { try await counter.erase() }
+                erasure = erasure ?? Task { try await counter.erase().revision }
                 block("the overwriting") { (try? times("counter", "c"))?.isEmpty == true }
             }, copying: { _, _ in })
         await cluster.close()
         await node.stop()
 
-        try Backups.restore("\(folder)/backup", to: "\(folder)/two")
+        try Backups.restore("\(folder)/backup", to: "\(folder)/two", options: RestoreOptions().withoutList)
         let again = try await start("two")
         let receipt = try await again.entities(Counter.self, shards: 1)["c"].send(Counter.Increment(by: 1))
         #expect(receipt.revision == (try await #require(erasure).value) + 1)
@@ -117,7 +117,8 @@ import Testing
         #expect(try addsEntries(until: sent.last) && !addsEntries(until: arrived.last))
         #expect(try !addsEntries(until: WallTime(milliseconds: sent[0].milliseconds - 1)))
         try Backups.restore(
-            "\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions(until: sent.last.map(Moment.init)))
+            "\(folder)/one/journal.db", to: "\(folder)/two",
+            options: RestoreOptions(until: sent.last.map(Moment.init)).withoutList)
         let again = try await start("two")
         #expect(try await again.entities(Counter.self, shards: 1)["bob"].state().revision == UInt64(arrived.count))
         await again.stop()

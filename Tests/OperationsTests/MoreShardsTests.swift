@@ -126,7 +126,8 @@ import Testing
         erasures: ErasureList? = nil, makesStates: Bool = false
     ) throws {
         try reading("\(backup)/shards.db") { reader in
-            var restoration = try Restoration(reader, until: moment, erasures: erasures, shards: shards)
+            let list = try erasures.map { try ErasuresForCopy($0, cluster: .zero, applying: [$0.cluster]) }
+            var restoration = try Restoration(reader, until: moment, erasures: list, shards: shards)
             try restoration.write(
                 to: "\(folder)/\(name)", makesStates ? eager([Payer.self, Counter.self]) : FirstCheckpoints())
         }

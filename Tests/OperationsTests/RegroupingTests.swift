@@ -47,7 +47,7 @@ import Testing
     }
 
     private func restore(to name: String, _ change: (inout RestoreOptions) -> Void = { _ in }) throws {
-        var options = RestoreOptions()
+        var options = RestoreOptions().withoutList
         options.taggedKinds = ["ledger"]
         options.kinds = [Ledger.self, Counter.self]
         change(&options)
@@ -173,7 +173,10 @@ import Testing
             return try await node.erasures()
         }
         try Data(try JSON.encode(list)).write(to: URL(fileURLWithPath: "\(folder)/erasures"))
-        try restore(to: "again") { $0.erasuresFile = "\(folder)/erasures" }
+        try restore(to: "again") {
+            $0.erasuresFile = "\(folder)/erasures"
+            $0.appliedErasures = [list.cluster]
+        }
         #expect(try await withLedgers(in: "again") { ledgers, _ in try await ledgers[id].state().state.balance } == 0)
     }
 

@@ -199,7 +199,7 @@ import Testing
         let node = try await start("one", retaining: nil)
         let counter = try await node.entities(Counter.self, shards: 1)["c"]
         try await counter.send(Counter.Increment(by: 1))
-        let erasure = try await counter.erase()
+        let erasure = try await counter.erase().revision
         try await counter.send(Counter.Increment(by: 7))
         await node.stop()
         try exportAndImport("one/journal.db", to: "imported")
@@ -212,7 +212,7 @@ import Testing
         let pause = try JSON.encode(DirectoryCommand.pauseEffects(handler: "mail"))
         _ = await node.perform(.cluster(.directory(pause)), timeout: hangLimit)
         await node.stop()
-        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/restored")
+        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/restored", options: RestoreOptions().withoutList)
         try exportAndImport("one/journal.db", to: "imported")
         for name in ["restored", "imported"] {
             #expect(try reading("\(name)/journal.db") { try $0.replayDirectory() }.pausedEffects == ["mail"])

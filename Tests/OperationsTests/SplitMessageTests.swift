@@ -262,8 +262,17 @@ import Testing
             try copy(to: name, through: ends)
         }
         try await ledgers[till].erase()
-        let erasures = try await node.erasures()
+        let list = try await node.erasures()
+        let erasures = try ErasuresForCopy(list, cluster: try #require(UniqueID(list.cluster)))
         await node.stop()
+        // The first copy has the till only as the receiver of a message.
+        try reading("first") { reader in
+            let other = try ErasuresForCopy(list, cluster: .zero)
+            let failure = #expect(throws: OperationFailure.self) {
+                try Restoration(reader, until: nil, erasures: other)
+            }
+            #expect(failure?.message.contains("ledger/\(till)") == true)
+        }
         for name in ["first", "last"] {
             try reading(name) { reader in
                 var restoration = try Restoration(reader, until: nil, erasures: erasures, shards: more)
@@ -311,7 +320,7 @@ import Testing
             try await group.waitForAll()
         }
         let receiver = ledgers[till]
-        let erasure = Task { try await receiver.erase() }
+        let erasure = Task { try await receiver.erase().revision }
         if isCancelled { erasure.cancel() }
         #expect(try await erasure.value == 1 + 20 * 16 + 1)
         try await drain(node)

@@ -201,8 +201,8 @@ import Testing
         await cluster.close()
         await node.stop()
 
-        try Backups.restore("\(folder)/backup", to: "\(folder)/two")
-        try Backups.restore("\(folder)/node.db", to: "\(folder)/three")
+        try Backups.restore("\(folder)/backup", to: "\(folder)/two", options: RestoreOptions().withoutList)
+        try Backups.restore("\(folder)/node.db", to: "\(folder)/three", options: RestoreOptions().withoutList)
         for path in ["backup/shards.db", "node.db", "two/journal.db", "three/journal.db"] {
             try expectModel(in: path)
             #expect(try JournalStatus(ofFile: "\(folder)/\(path)").complete == true, "\(path)")

@@ -222,8 +222,7 @@ import Testing
         var page = leader.replica.erasures
         for position in page.erased.indices { page.erased[position].time = nil }
         var eraser = LogEraser()
-        let origin = ListOrigin(
-            isRelated: true, sharedUntil: WallTime(milliseconds: .max), lifetime: 0..<0, otherLifetimes: [])
+        let origin = ListOrigin(cluster: "own", ownUntil: WallTime(milliseconds: .max))
         let part = ListPart(shard: 0, pepper: page.pepper ?? .zero, erased: page.erased, origin: origin)
         eraser.add(part, isInherited: false)
         return eraser
@@ -267,7 +266,7 @@ import Testing
         #expect(replica.erasures.erased.map(\.revision) == [name == "back" ? 4 : 2])
     }
 
-    @Test mutating func `an entity that has lived on in another history is kept and reported`() throws {
+    @Test mutating func `an entity that has lived on in another history needs a decision`() throws {
         try run("back")
         let fork = leader
         try erase()
@@ -276,7 +275,7 @@ import Testing
         for _ in 1...3 { try run("back") }
         var (replica, _) = try restore(leader.log.entries, with: &eraser)
         #expect(try replica.state("a").json == #"{"paid":-20}"#)
-        #expect(eraser.kept.map(\.verdict) == [.undecidable])
+        #expect(eraser.kept.isEmpty && eraser.undecided().count == 1)
     }
 
     @Test mutating func `an entity whose message is under way in the backup is kept and reported`() throws {
@@ -287,7 +286,7 @@ import Testing
         try erase()
         var (early, late) = (eraser, eraser)
         #expect(try restore(saved, with: &early).replica.machine.allWork.count == 1)
-        #expect(early.kept.map(\.verdict) == [.covered])
+        #expect(early.kept.count == 1)
         _ = try restore(delivered, with: &late)
         #expect(late.kept.isEmpty && late.removed.count == 1)
     }

@@ -183,6 +183,12 @@ def ok(exchange: Exchange) -> None:
     return exchange.send(200, reads if exchange.command == "GET" else RECEIPT)
 
 
+def pending_erasure(exchange: Exchange) -> None:
+    receipt = {"shard": "counter/0", "index": 3, "term": 1, "revision": 2}
+    pending = [{"node": 3, "reason": "it cannot be reached"}]
+    exchange.send(202, {"receipt": receipt, "clean": [1, 2], "pending": pending, "advice": "wait"})
+
+
 def error_of(code: str) -> dict[str, Any]:
     return {"error": {"code": code, "message": "no", "requestID": "a", "refusal": {"balance": 7}}}
 

@@ -41,6 +41,7 @@ from mocks import (
     limited_to,
     never,
     ok,
+    pending_erasure,
     results,
     slowly,
     status,
@@ -110,6 +111,7 @@ OUTCOMES = [
 DOUBT = [
     Case("a lost answer", [hang_up, DOWN], [add()], [STILL_IN_DOUBT], one_key(2)),
     Case("a lost answer to an erasure", [ok, hang_up, DOWN], [add(), entity("erase")], [1, STILL_IN_DOUBT], 3),
+    Case("a pending erasure is neither in doubt nor retried", [pending_erasure], [entity("erase")], [2], 1),
     Case("a later error keeps it", [hang_up, error(401, "unauthorized")], [add()],
          ["OutcomeUnknown 401 unauthorized"], 2),
     Case("a refusal ends it", [hang_up, error(422, "refused")], [add()], ["Refused 422 7"], 2),

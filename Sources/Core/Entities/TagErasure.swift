@@ -30,6 +30,9 @@ package enum TagErasure {
         isRevision(revision) ? WallTime(milliseconds: Int64(clamping: revision - base)) : nil
     }
 
+    /// Whether an erasure with this revision is `ofNothing`.
+    package static func isOfNothing(_ revision: UInt64) -> Bool { revision == base }
+
     /// The erasure of a tag that no ID can have, before anything was written. It only fixes a shard's hash key.
     package static func ofNothing(pepper: UniqueID) -> Erasure {
         Erasure(entity: Erasure.hash([marker, marker], pepper), pepper: pepper, revision: base, entries: [], keys: [])

@@ -72,6 +72,24 @@ package struct ErrorCode: Sendable {
             "The entity was erased after the command or revision in the request. Its history goes on after `resumeAfter`."
         ),
         ErrorCode(
+            "erasure-pending", nil, [79],
+            """
+            The erasure is committed, but some nodes may still have the data in their files. Do not erase again. To \
+            wait for them, run `entity erasure KIND --wait`.
+            """),
+        ErrorCode(
+            "erasures-missing", nil, [65],
+            """
+            The copy's cluster has erased entities, and the restore has no list of them. Pass `--erasures FILE`, \
+            or `--erasures none` to restore without one.
+            """),
+        ErrorCode(
+            "erasures-undecided", nil, [65],
+            """
+            Another cluster's erasure names an entity of the copy, or an erasure cannot be ordered. Decide with \
+            `--apply-erasures` or `--ignore-erasures`.
+            """),
+        ErrorCode(
             "events-trimmed", 409, [65],
             "The state cannot be rebuilt, because the entity's first events have been trimmed."),
         ErrorCode(

@@ -46,6 +46,7 @@ private enum ResponseTag {
     static let state: UInt8 = 7
     /// In place of `failed`.
     static let cannotCommit: UInt8 = 8
+    static let failedWithResumeAfter: UInt8 = 9
     /// Precedes another response.
     static let replayed: UInt8 = 32
     /// Precedes another response, after `replayed`. From version 10 on.
@@ -168,12 +169,17 @@ extension ByteWriter {
             writeLong(Array(refusal.message.utf8))
         case .failed(let failure):
             let plain = failure.cannotCommit ? ResponseTag.cannotCommit : ResponseTag.failed
-            write(failure.sessionEpoch == nil ? plain : ResponseTag.failedWithSessionEpoch)
+            let other = failure.failure.resumeAfter == nil ? plain : ResponseTag.failedWithResumeAfter
+            write(failure.sessionEpoch == nil ? other : ResponseTag.failedWithSessionEpoch)
             write(failure.outcome.rawValue)
             writeShort(failure.failure.code.rawValue)
             writeLong(Array(failure.failure.message.utf8))
             write(failure.failure.retryAfterMilliseconds ?? -1)
-            if let sessionEpoch = failure.sessionEpoch { write(sessionEpoch) }
+            if let sessionEpoch = failure.sessionEpoch {
+                write(sessionEpoch)
+            } else if let revision = failure.failure.resumeAfter {
+                write(revision)
+            }
         case .document(let body):
             write(ResponseTag.document)
             writeLong(body)
@@ -339,7 +345,8 @@ extension ByteReader {
             return try readResponse(tag: ResponseTag.answered).withStateVersion(try read(UInt32.self))
         case ResponseTag.refused:
             return .refused(Refused(json: try readLong(limit: Self.fieldBytesMax), message: try readText()))
-        case ResponseTag.failed, ResponseTag.failedWithSessionEpoch, ResponseTag.cannotCommit:
+        case ResponseTag.failed, ResponseTag.failedWithSessionEpoch, ResponseTag.cannotCommit,
+            ResponseTag.failedWithResumeAfter:
             let value: UInt8 = try read()
             guard let outcome = RequestFailure.Outcome(rawValue: value) else {
                 throw MalformedBytes("outcome \(value) is not known")
@@ -350,6 +357,7 @@ extension ByteReader {
             var failure = RequestFailure(
                 outcome, code, message, retryAfterMilliseconds: retryAfter < 0 ? nil : retryAfter)
             if tag == ResponseTag.failedWithSessionEpoch { failure.sessionEpoch = try read() }
+            if tag == ResponseTag.failedWithResumeAfter { failure.failure.resumeAfter = try read() as UInt64 }
             failure.cannotCommit = tag == ResponseTag.cannotCommit
             return .failed(failure)
         case ResponseTag.document: return .document(try readLong(limit: Self.fieldBytesMax))

@@ -169,8 +169,11 @@ public struct ErasureProgress: Codable, Hashable, Sendable {
     public var clean: [NodeID]
     public var pending: [PendingNode]
 
+    /// A node whose files may still contain erased data.
     public struct PendingNode: Codable, Hashable, Sendable {
+        /// The node's number.
         public var node: NodeID
+        /// Why, such as “it cannot be reached”.
         public var reason: String
 
         package init(node: NodeID, reason: String) {

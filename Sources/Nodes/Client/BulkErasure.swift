@@ -1,7 +1,7 @@
 public import HoldfastEntities
 internal import HoldfastExpressions
 internal import HoldfastPrimitives
-package import HoldfastProtocol
+public import HoldfastProtocol
 
 /// Entities that were counted in order to be erased. Nothing is erased until ``eraseAll()`` or ``erase()``.
 public struct BulkErasure: Sendable {
@@ -50,6 +50,17 @@ public struct BulkErasure: Sendable {
         public var note: String?
         /// After an erasure by tag: the other kinds that still have entities with that tag; nil for none.
         public var otherKinds: [String]?
+        /// If all are erased: the nodes whose files may still contain the data; nil once it is gone from every node.
+        public var pending: [ErasureProgress.PendingNode]?
+        /// If nodes are pending: a sentence that says so, and how to wait for them.
+        public var advice: String?
+        /// The entry of the last erasure in each shard.
+        fileprivate var entries: [Int: LogIndex] = [:]
+
+        private enum CodingKeys: CodingKey {
+            case counted, erased, changed, unknown, remaining, unfinished, erasedWithoutEvents, note, otherKinds
+            case pending, advice
+        }
 
         package init(counted: Int, remaining: Int, unfinished: String? = nil) {
             self.counted = counted
@@ -58,6 +69,12 @@ public struct BulkErasure: Sendable {
         }
 
         package mutating func add(note sentence: String) { note = note.map { "\($0); \(sentence)" } ?? sentence }
+
+        /// - Parameter step: how to wait for the pending nodes.
+        package mutating func add(_ status: ErasureStatus, toWait step: String) {
+            pending = status.pending.isEmpty ? nil : status.pending
+            advice = status.advice(toWait: step)
+        }
     }
 
     /// Erases each counted entity, as ``EntityReference/erase()`` does, unless it has had events since the count.
@@ -65,16 +82,19 @@ public struct BulkErasure: Sendable {
     ///
     /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
     /// safe: it completes what is missing, and reports on all counted entities. **Check the report's `unfinished`,** or
-    /// call ``eraseAll()``.
+    /// call ``eraseAll()``. At the end, it waits up to two seconds for all nodes to remove the data from their files,
+    /// and reports those that are still ``Report/pending``.
     public func erase() async -> Report {
         var report = await erase(progress: { _ in }, until: { nil })
         await addOtherKinds(to: &report) { _ in true }
+        report.add(await status(after: report, until: .now + ErasureStatus.patience), toWait: ErasureStatus.waitCall)
         return report
     }
 
     /// Like ``erase()``, but returns only if all counted entities are erased.
     ///
-    /// A job or a consumer's handler that calls it therefore cannot take a part for the whole.
+    /// A job or a consumer's handler that calls it therefore cannot take a part for the whole. Pending nodes are no
+    /// reason to erase again, so it only reports those.
     /// - Throws: ``Unfinished`` if the task was cancelled, an entity has changed, or an erasure has failed.
     @discardableResult
     public func eraseAll() async throws(Unfinished) -> Report {
@@ -91,6 +111,14 @@ public struct BulkErasure: Sendable {
         public var description: String {
             "the erasure is unfinished after \(report.erased) of \(report.counted) entities: \(report.unfinished ?? "")"
         }
+    }
+
+    /// Waits until the data has left all nodes, unless the erasure is unfinished. That includes the data of earlier runs,
+    /// whose entities no longer match.
+    package func status(after report: Report, until end: ContinuousClock.Instant) async -> ErasureStatus {
+        guard report.unfinished == nil else { return ErasureStatus() }
+        let shards = questions.shards(with: Array((tag ?? "").utf8))
+        return await questions.erasureStatus(in: shards, at: report.entries, until: end)
     }
 
     /// After an erasure by tag, reports the other kinds that have the tag.
@@ -119,6 +147,7 @@ public struct BulkErasure: Sendable {
         report.note = incoming.note
         guard report.unknown + report.remaining == 0 else { return report }
         let others = await erase(withoutEvents, key: key, incoming, progress: { _ in }, until: reasonToStop)
+        report.entries.merge(others.entries, uniquingKeysWith: max)
         if others.erased > 0 { report.erasedWithoutEvents = others.erased }
         // One that has changed is a new entity, which was not counted.
         if others.unknown + others.remaining > 0 { report.unfinished = others.unfinished }
@@ -130,7 +159,8 @@ public struct BulkErasure: Sendable {
     private func eraseTag(key: String?, _ report: inout Report) async {
         guard let (name, shard) = wholeTag else { return }
         do throws(Failure) {
-            _ = try await questions.erase(name, in: shard, traces: traces[shard] ?? [], key: key)
+            let receipt = try await questions.erase(name, in: shard, traces: traces[shard] ?? [], key: key)
+            report.addEntry(of: receipt, in: shard)
         } catch {
             report.unfinished = "the tag itself may not be recorded as erased: \(error.message)"
         }
@@ -162,7 +192,7 @@ public struct BulkErasure: Sendable {
             }
             let answered = report.erased + report.changed
             for (entity, result) in zip(group, results) {
-                report.add(result)
+                report.add(result, in: entity.shard)
                 if case .failure(let failure) = result, failure.code != .revisionMismatch {
                     firstFailure = firstFailure ?? "“\(entity.id)”: \(failure.message)"
                 }
@@ -176,9 +206,15 @@ public struct BulkErasure: Sendable {
 }
 
 extension BulkErasure.Report {
-    fileprivate mutating func add(_ result: Result<ErasureReceipt, Failure>) {
+    fileprivate mutating func addEntry(of receipt: ErasureReceipt, in shard: Int) {
+        entries[shard] = max(receipt.index, entries[shard] ?? .zero)
+    }
+
+    fileprivate mutating func add(_ result: Result<ErasureReceipt, Failure>, in shard: Int) {
         switch result {
-        case .success: erased += 1
+        case .success(let receipt):
+            erased += 1
+            addEntry(of: receipt, in: shard)
         case .failure(let failure) where failure.code == .revisionMismatch: changed += 1
         case .failure(let failure) where [.outcomeUnknown, .unreadableReply].contains(failure.code): unknown += 1
         case .failure: return

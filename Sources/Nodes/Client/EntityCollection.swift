@@ -174,25 +174,29 @@ public struct EntityReference<E: Entity>: Sendable {
     /// revisions.
     ///
     /// It first waits for the messages on their way to the entity, which would create it again.
-    /// On return the erasure is committed. Each node removes the data from its journal within a second, or when it is
-    /// back. Earlier backups keep it.
-    /// - Returns: the erasure's revision, one more than the last event's.
+    /// On return the erasure is committed. It has waited up to two seconds for all nodes to remove the data from their
+    /// files, and the result names those that are still ``ErasureResult/pending``. That is no error, because a retry
+    /// could erase a new entity. Earlier backups keep the data.
     /// - Throws: `.notFound` if it does not exist; `.overloaded` while messages from or to it do not arrive;
     ///   `outcome-unknown` if it may have been erased.
     @discardableResult
-    public func erase() async throws(Failure) -> UInt64 {
+    public func erase() async throws(Failure) -> ErasureResult {
         // In a task of its own, so that its reads, waits and retries go on if the caller is cancelled.
-        let erasure = Task { () -> Result<UInt64, Failure> in
+        let erasure = Task { () -> Result<ErasureResult, Failure> in
             do throws(Failure) { return .success(try await eraseAfterMessages()) } catch { return .failure(error) }
         }
         return try await erasure.value.get()
     }
 
-    private func eraseAfterMessages() async throws(Failure) -> UInt64 {
+    private func eraseAfterMessages() async throws(Failure) -> ErasureResult {
         let questions = try await channel.questions(about: E.kind, timeout: timeout)
         let id = String(decoding: bytes, as: UTF8.self)
         try await questions.awaitMessages(to: id)
-        return try await questions.erase(id).receipt.revision
+        let (shard, receipt) = try await questions.erase(id)
+        let status = await questions.erasureStatus(
+            in: shard.number, at: receipt.index, patience: ErasureStatus.patience)
+        return ErasureResult(
+            revision: receipt.revision, pending: status.pending, advice: status.advice(toWait: ErasureStatus.waitCall))
     }
 
     private func read(

@@ -35,14 +35,10 @@ extension ClusterAccess {
     package func storedEvents(_ history: EntityHistory, timeout: Duration) async throws(Failure) -> EventPage {
         try EntityID.validate(history.entity)
         do throws(Failure) { return try await perform(.history(history), timeout: timeout).decoded() } catch {
-            guard error.code == .erased else { throw error }
+            guard error.code == .erased, error.resumeAfter == nil else { throw error }
+            // Wire version 9 has the revision only at the end of the message.
             var failure = error
-            do throws(Failure) {
-                failure.resumeAfter = try await revisionOfErasure(in: history, timeout: timeout)
-            } catch {
-                // A retry may get the field. No other failure of the lookup may hide the erasure.
-                if error.isTemporary { throw error }
-            }
+            failure.resumeAfter = error.message.split(separator: " ").last.flatMap { UInt64($0) }
             throw failure
         }
     }
@@ -62,25 +58,6 @@ extension ClusterAccess {
             return history.after
         case .committed, .refused, .document: throw .unexpectedAnswer
         }
-    }
-
-    /// A node's failure has no field for it, but only a history that begins before the erasure fails. So the search
-    /// doubles its step until a read succeeds, and then halves the range. Each read is as local as the caller's.
-    private func revisionOfErasure(in history: EntityHistory, timeout: Duration) async throws(Failure) -> UInt64 {
-        var probe = history
-        probe.limit = 1
-        var (erased, readable) = (history.after, UInt64.max)
-        while readable - erased > 1 {
-            probe.after = erased + min(max(1, erased - history.after), (readable - erased) / 2)
-            do throws(Failure) {
-                let _: EventPage = try await perform(.history(probe), timeout: timeout).decoded()
-                readable = probe.after
-            } catch {
-                guard error.code == .erased else { throw error }
-                erased = probe.after
-            }
-        }
-        return readable
     }
 }
 

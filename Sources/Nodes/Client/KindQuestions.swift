@@ -11,6 +11,8 @@ package struct KindQuestions: Sendable {
     package let sharding: Sharding
     /// The number of shards, which never changes.
     package var shards: Int { sharding.shards }
+    /// The members of the cluster when this value was made.
+    let members: [NodeID]
     let ask: @Sendable (Request) async -> Response
     let forms: ServingForms
     /// The version of the code that will decode the feed. Newer events come with their schema.
@@ -21,15 +23,18 @@ package struct KindQuestions: Sendable {
         self.kind = kind
         self.ask = ask
         forms = ServingForms(of: kind, ask: ask)
-        (cluster, sharding) = try await Self.shape(of: kind, ask)
+        let (map, sharding) = try await Self.shape(of: kind, ask)
+        self.sharding = sharding
+        cluster = map.cluster
+        members = map.members.filter { $0.status != .removed }.map(\.id)
     }
 
     private static func shape(
         of kind: String, _ ask: @Sendable (Request) async -> Response
-    ) async throws(Failure) -> (cluster: UniqueID, sharding: Sharding) {
+    ) async throws(Failure) -> (map: ClusterMap, sharding: Sharding) {
         while true {
             let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
-            if let record = map.kinds.first(where: { $0.name == kind }) { return (map.cluster, record.sharding) }
+            if let record = map.kinds.first(where: { $0.name == kind }) { return (map, record.sharding) }
             let question = ShardQuestion(kind: kind, shard: 0, .read(.events(EventSelection(start: .end, limit: 0))))
             if case .failed(let failure) = await ask(.shard(question)) { throw failure.failure }
             // Another node knows the kind, so this one will in a moment.
@@ -225,24 +230,5 @@ extension KindQuestions {
         let request = ErasureRequest(
             entity: entity, traces: traces, key: key.map { Array($0.utf8) }, expectedRevision: ifRevision)
         return try await perform(.erase(request), in: shard).decoded()
-    }
-
-    /// The progress of an erasure.
-    /// - Parameter patience: how long to wait until every replica's journal is clean.
-    package func progress(of receipt: ErasureReceipt, in shard: ShardID, patience: Duration) async throws(Failure)
-        -> ErasureProgress
-    {
-        try await progress(ofErasureAt: receipt.index, in: shard.number, patience: patience)
-    }
-
-    package func progress(ofErasureAt index: LogIndex, in shard: Int, patience: Duration) async throws(Failure)
-        -> ErasureProgress
-    {
-        let end = ContinuousClock.now + patience
-        while true {
-            let progress: ErasureProgress = try await response(shard, .erasureProgress(at: index)).decoded()
-            guard !progress.pending.isEmpty, ContinuousClock.now < end, !Task.isCancelled else { return progress }
-            try? await Task.sleep(for: .milliseconds(20))
-        }
     }
 }

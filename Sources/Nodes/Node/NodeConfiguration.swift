@@ -49,6 +49,8 @@ public struct NodeConfiguration: Sendable {
     public var taggedKinds: Set<String> = []
     /// For tests of older clusters.
     package var createsKindsWithoutTags = TestSwitch.kindsWithoutTags.isOn
+    /// For tests of several clusters in one process: how far the engine's wall clock is ahead.
+    package var clockSkew = Duration.zero
     /// Times and limits of the core.
     public var engine = EngineSettings()
     /// Gets the node's log lines.

@@ -11,7 +11,7 @@ import HoldfastProtocol
 ///
 /// The message says what happened, why, and what to do.
 public struct OperationFailure: Error, Hashable {
-    /// The type of failure. The numbers are the exit codes of commands, from BSD's `sysexits.h`.
+    /// The type of failure. The numbers are the exit codes of commands. Most are from BSD's `sysexits.h`.
     public enum Kind: Int32, Hashable, Sendable, CaseIterable {
         case done = 0
         /// A check found problems: `verify --connect`.
@@ -32,6 +32,8 @@ public struct OperationFailure: Error, Hashable {
         case outcomeUnknown = 75
         /// The cluster has removed this node; its data is kept.
         case removed = 76
+        /// An erasure is committed, but some nodes may still have the data. Wait, instead of erasing again.
+        case erasurePending = 79
     }
 
     /// The type of failure.
@@ -44,6 +46,20 @@ public struct OperationFailure: Error, Hashable {
     public var requestID: String?
     /// As in `Failure`.
     package var resumeAfter: UInt64?
+    /// The ways to go on, which the command line prints as complete commands.
+    package var remedies: [Remedy] = []
+
+    /// Options to add to the command that has failed.
+    package struct Remedy: Hashable, Sendable {
+        /// Follows “To”.
+        package let purpose: String
+        package let options: [String]
+
+        package init(_ purpose: String, _ options: [String]) {
+            self.purpose = purpose
+            self.options = options
+        }
+    }
 
     /// A failure of these parts.
     public init(_ kind: Kind, _ code: String, _ message: String, requestID: String? = nil) {
@@ -139,6 +155,7 @@ extension OperationFailure.Kind {
         case .journal: "disk error or corrupt journal"
         case .outcomeUnknown: "outcome unknown (retry with the same idempotency key)"
         case .removed: "node removed from the cluster"
+        case .erasurePending: "erasure committed, but pending on some nodes"
         }
     }
 }

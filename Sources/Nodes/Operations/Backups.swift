@@ -139,7 +139,8 @@ public enum Backups {
     ///   - path: the folder of a cluster's backup, or the file of a node's.
     ///   - folder: must be empty, or not exist. An error leaves it so.
     ///   - options: the time to go back to, more shards, and the kinds whose states are checked against their events.
-    /// - Throws: `.refused` if the backup lacks shards, or begins after that time; `.journal` for a damaged one.
+    /// - Throws: `.refused` if the backup lacks shards, begins after that time, or needs a list of erasures or a decision
+    ///   on it; `.journal` for a damaged one.
     @discardableResult
     public static func restore(_ path: String, to folder: String, options: RestoreOptions = RestoreOptions())
         throws(OperationFailure) -> RestoreReport
@@ -163,7 +164,8 @@ public enum Backups {
         defer { reader.close() }
         try options.requireCluster(try reader.identity().cluster, of: path)
         try Restoration.check(options, in: reader)
-        let erasures = try options.erasuresFile.map { try ErasureList(file: $0) }
+        let cluster = try reader.identity().cluster ?? .zero
+        let erasures = try options.erasures(for: cluster)
         let kinds = KindRuntime.withForms(options.kinds + SystemKinds.all)
         // Only states that the restore may keep must equal those that this program's code computes.
         let kept = Set(
@@ -171,6 +173,11 @@ public enum Backups {
         let verified = try source.verify(
             replaying: kinds.filter { kept.contains($0.name) },
             progress: options.progress(of: .verifying))
+        if let failure = options.missingErasures(for: cluster),
+            try reader.recordsErasures(after: verified.withoutErasures)
+        {
+            throw failure
+        }
         var restoration = try Restoration(
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) },
             exceptKinds: options.exceptKinds, erasures: erasures,
@@ -178,6 +185,14 @@ public enum Backups {
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
         for lost in verified.placeholders where lost.isTrimmed { restoration.note(lost.text + ".") }
+        if case .success(let other)? = options.fetchedErasures, other.cluster != cluster.description,
+            !other.erasures.isEmpty
+        {
+            restoration.note(
+                "The erasures of cluster \(other.cluster), which runs at --connect, are not applied, because the copy "
+                    + "is from another cluster. If they concern it, save them with `cluster erasures`, and restore "
+                    + "with --erasures FILE.")
+        }
         if !options.isPartial { try restoration.requireAllShards() }
         try restoration.addTags(to: options.taggedKinds)
         restoration.lostErasures = options.lostErasures

@@ -4,7 +4,7 @@ import HoldfastNode
 package import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
-package import HoldfastShards
+import HoldfastShards
 
 /// What a restore, and `archive erase`, say about the limits of a list of erasures.
 extension RestoreReport {
@@ -22,24 +22,14 @@ extension RestoreReport {
             + "undone one of its erasures."
     }
 
-    /// For a list that has the erasures of these unrelated clusters; nil for none.
-    package static func note(unrelated clusters: [String]) -> String? {
-        guard !clusters.isEmpty else { return nil }
-        return "The list's erasures from cluster \(Problem.list(clusters)) remove nothing, because the list shows no "
-            + "history in common with this data. If release 0.9 or earlier has saved it, save it again. If release "
-            + "0.10 or earlier has exported or imported that cluster, repeat its erasures in a restore of this data."
-    }
-
     /// Says until when the result includes erasures.
     /// - Parameter copied: until when the copy itself has them.
-    mutating func dateErasures(of copy: CopyOrigin, copied: WallTime?, _ file: ErasureList?) {
-        let related = file?.sections(relatedTo: copy) ?? []
-        let listed = related.filter { $0.cluster == copy.cluster }.map(\.completeUntil)
-        let until = (listed + [copied?.milliseconds]).compactMap { $0 }.max()
+    mutating func dateErasures(copied: WallTime?, _ list: ErasuresForCopy?) {
+        let until = [list?.completeUntil, copied?.milliseconds].compactMap { $0 }.max()
         erasuresCompleteUntil = until.map { Timestamp.iso8601(milliseconds: $0) }
-        guard let list = related.first, (list.completeUntil ?? .max) > (until ?? .min) else { return }
-        laterErasures = LaterErasures(
-            cluster: list.cluster, until: list.completeUntil.map { Timestamp.iso8601(milliseconds: $0) })
+        laterErasures = list?.laterSection.map {
+            LaterErasures(cluster: $0.cluster, until: $0.completeUntil.map { Timestamp.iso8601(milliseconds: $0) })
+        }
     }
 
     /// The sentences that tell the operator which erasures to repeat.
@@ -50,23 +40,6 @@ extension RestoreReport {
             list.until.map { "those that cluster \(list.cluster) had by \($0)" }
             ?? "those in the list, which does not say when it was saved"
         return "\(later) are not included, except \(exception). Repeat the others once the cluster runs."
-    }
-}
-
-extension RestoreReport.NotErased {
-    /// - Parameter verdict: `covered` for an entity that is kept because of its messages.
-    package init(kind: String, entity: [UInt8], _ verdict: ErasureVerdict) {
-        let reason =
-            switch verdict {
-            case .covered: "it has messages on their way, which would be lost. Erase it once the cluster runs"
-            case .writtenLater: "it may have been written after the listed erasure, which is from another history"
-            case .leftBehind:
-                "another cluster ran after or beside the one with the listed erasure, which may have been undone on "
-                    + "purpose or made in a staging copy"
-            case .unrelated: "the listed erasure is from a cluster that shares no known history with this data"
-            case .undecidable, .unaffected: "the list does not tell whether it was written before or after its erasure"
-            }
-        self.init(kind: kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
     }
 }
 

@@ -35,7 +35,7 @@ package struct Importer {
     private var facts = SourceFacts()
     /// The cluster that the export is from; nil if its header does not say.
     private var source: UniqueID?
-    /// The audit records of that cluster on which its lists of erasures depend.
+    /// The audit records of that cluster's restores and imports.
     private var lineage: [OperatorAct] = []
     private let isPartial: Bool
     /// Far more than the header of the largest cluster needs. Any other file is refused without reading the rest.

@@ -4,7 +4,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 package import HoldfastJournal
-package import HoldfastNode
+import HoldfastNode
 package import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
@@ -29,8 +29,7 @@ package struct Restoration {
     private var unfinished: [String] = []
     private let isImport: Bool
     package internal(set) var summary = RestoreReport()
-    private let erasures: ErasureList?
-    private let origin: CopyOrigin
+    private let hasListedErasures: Bool
     private let applicable: ApplicableErasures
     private var inherited: InheritedErasures
     /// As in `RestoreOptions`.
@@ -54,33 +53,33 @@ package struct Restoration {
     ///   - isPartial: as in `RestoreOptions`.
     ///   - surveying: counts the shards in the passes before the copy.
     package init(
-        _ source: JournalReader, until: WallTime?, exceptKinds: Set<String> = [], erasures: ErasureList? = nil,
+        _ source: JournalReader, until: WallTime?, exceptKinds: Set<String> = [], erasures: ErasuresForCopy? = nil,
         copiedUntil: WallTime? = nil, shards: [String: Int] = [:],
         withoutErasures: [GroupID: LogIndex] = [:], isPartial: Bool = false,
         surveying: @escaping OperationProgress = { _, _ in }
     ) throws {
         let time = until.map { RestoreTime(until: $0, exceptKinds: exceptKinds) }
-        try self.init(source, time, erasures, copiedUntil, shards, withoutErasures, isPartial, imported: nil, surveying)
-        summary.dateErasures(of: origin, copied: copiedUntil, erasures)
+        try self.init(source, time, erasures, shards, withoutErasures, isPartial, imported: nil, surveying)
+        summary.dateErasures(copied: copiedUntil, erasures)
     }
 
     /// From the journal that an import has written.
     init(imported source: JournalReader, _ facts: SourceFacts) throws {
-        try self.init(source, nil, nil, nil, [:], [:], false, imported: facts) { _, _ in }
+        try self.init(source, nil, nil, [:], [:], false, imported: facts) { _, _ in }
     }
 
     private init(
-        _ source: JournalReader, _ time: RestoreTime?, _ erasures: ErasureList?, _ copiedUntil: WallTime?,
+        _ source: JournalReader, _ time: RestoreTime?, _ erasures: ErasuresForCopy?,
         _ shards: [String: Int], _ withoutErasures: [GroupID: LogIndex], _ isPartial: Bool, imported: SourceFacts?,
         _ surveying: @escaping OperationProgress
     ) throws {
         isImport = imported != nil
         self.surveying = surveying
         self.source = source
-        self.erasures = erasures
+        let parts = erasures?.parts ?? []
+        hasListedErasures = !parts.isEmpty
         self.withoutErasures = withoutErasures
         old = try source.replayDirectory()
-        origin = CopyOrigin(cluster: old.cluster, copiedUntil: copiedUntil, acts: old.acts)
         kinds = try old.kinds(multiplying: shards)
         let multiplied = zip(old.kinds, kinds).filter { $0.shards != $1.shards }.map {
             RestoreReport.Multiplied(kind: $0.name, from: $0.shards, to: $1.shards)
@@ -93,9 +92,8 @@ package struct Restoration {
         for shard in try source.shardsToRestore() { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
-        applicable = try ApplicableErasures(
-            erasures?.parts(for: origin) ?? [], forCopyOf: old, replicas: replicas, in: source)
-        inherited = InheritedErasures(erasures, forCopyOf: old, origin, missing: summary.missing)
+        applicable = try ApplicableErasures(parts, forCopyOf: old, replicas: replicas, in: source)
+        inherited = InheritedErasures(erasures, forCopyOf: old, missing: summary.missing)
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
@@ -117,7 +115,9 @@ package struct Restoration {
     /// Finds out what the list removes and keeps, before anything is written.
     ///
     /// Each shard is surveyed again when it is copied, because the surveys of all shards might not fit in memory.
-    private mutating func plan(_ list: ErasureList) throws {
+    /// - Throws: `erasures-undecided` if the operator must decide first.
+    private mutating func plan(_ list: ErasuresForCopy) throws {
+        var undecided: [(kind: String, judgement: Judgement)] = []
         var removed: [RestoreReport.Removed] = []
         var kept: [RestoreReport.NotErased] = []
         for (number, shard) in old.shards.enumerated() {
@@ -127,12 +127,15 @@ package struct Restoration {
             let surveyed = try eraser(of: replica, shard.id, from: start)
             inherited.add(surveyed, of: shard.kind)
             removed += surveyed.removed.map { RestoreReport.Removed(kind: shard.kind, entity: $0) }
-            kept += surveyed.kept.map { RestoreReport.NotErased(kind: shard.kind, entity: $0.entity, $0.verdict) }
+            kept += surveyed.kept.map {
+                RestoreReport.NotErased(kind: shard.kind, id: String(decoding: $0, as: UTF8.self))
+            }
+            undecided += surveyed.undecided(open: openMessages[replica.group] ?? []).map { (shard.kind, $0) }
         }
+        try list.requireDecisions(on: undecided)
         summary.erased = removed.count
         if !removed.isEmpty { summary.removed = removed.sorted { ($0.kind, $0.id) < ($1.kind, $1.id) } }
         if !kept.isEmpty { summary.notErased = kept }
-        if let sentence = RestoreReport.note(unrelated: list.clusters(unrelatedTo: origin)) { note(sentence) }
         guard !inherited.incompleteKinds.isEmpty else { return }
         let names = Problem.list(inherited.incompleteKinds.sorted())
         note(RestoreReport.note(lackingErasuresOf: names, in: "the list that you have passed"))
@@ -180,9 +183,7 @@ package struct Restoration {
             ?? MessageCut(completing: shards, in: source, from: before)
         ends = cut.ends
         let isShort = replicas.values.contains { [ends] in ends[$0.group] != $0.lastIndex }
-        if isShort || erasures?.sections.contains(where: { !$0.shards.isEmpty }) == true {
-            openMessages = try cut.openMessages()
-        }
+        if isShort || hasListedErasures { openMessages = try cut.openMessages() }
         guard let time else { return }
         summary.kindsAsOf = time.times(of: old.kinds.map(\.name), points)?.mapValues(Self.text)
         summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
@@ -484,7 +485,7 @@ package struct Restoration {
         -> LogEraser
     {
         let lists = applicable.parts(for: shard)
-        var eraser = LogEraser(withheld: inherited.withheld)
+        var eraser = LogEraser()
         for list in lists { eraser.add(list.erasures, isInherited: inherited.isHeir(shard, of: list)) }
         if let start { try eraser.survey(start.state) }
         if let start, !lists.isEmpty {

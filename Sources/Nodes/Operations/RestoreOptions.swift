@@ -1,4 +1,5 @@
 public import HoldfastEntities
+package import HoldfastNode
 package import HoldfastPrimitives
 
 /// What to restore from a backup or an archive: the options of `holdfast journal restore`.
@@ -16,8 +17,18 @@ public struct RestoreOptions: Sendable {
     /// Their states are checked against their events, and made now. For other kinds the first start makes them, with
     /// all entries in memory.
     public var kinds: [any Entity.Type] = []
-    /// The path of a list from `holdfast cluster erasures`. The entities that it certainly covers are not restored.
+    /// The path of a list from `holdfast cluster erasures`. The entities that the copy's own cluster has erased are not
+    /// restored. Without a list, a copy that records any erasure is refused, unless ``skipsErasures`` is set.
     public var erasuresFile: String?
+    /// Whether to restore without a list, as with `--erasures none`. Entities that were erased after the copy come back.
+    public var skipsErasures = false
+    /// The UUIDs of the other clusters in the list whose erasures remove every entity that they name.
+    ///
+    /// The restore is refused if another cluster's erasure names an entity of the copy, unless that cluster is here or
+    /// in ``ignoredErasures``. For the copy's own cluster, both concern only the erasures that cannot be ordered.
+    public var appliedErasures: Set<String> = []
+    /// The UUIDs of the other clusters in the list whose erasures remove nothing.
+    public var ignoredErasures: Set<String> = []
     /// The UUID of the only cluster whose copy is accepted; nil for any.
     public var cluster: String?
     /// Whether to go on if a backup lacks shards, which then start empty, or entries that its messages need, or if an
@@ -36,6 +47,8 @@ public struct RestoreOptions: Sendable {
     package var onDraft: @Sendable (String) -> Void = { _ in }
     /// Called before anything is copied, so that a user who sees what is left out can still stop.
     package var onPlan: @Sendable (RestoreReport) -> Void = { _ in }
+    /// What the command line got when it asked a running cluster for its list.
+    package var fetchedErasures: Result<ErasureList, OperationFailure>?
     /// For a journal that was made from an archive: until when it has the archive's erasures.
     package var erasuresCopiedUntil: WallTime?
     /// For such a journal: the kinds whose erasures it has no shards for.
@@ -89,12 +102,12 @@ public struct RestoreReport: Encodable, Sendable {
     public internal(set) var erased: Int?
     /// Those entities; nil for none.
     public internal(set) var removed: [Removed]?
-    /// Listed entities that are restored all the same; nil for none.
+    /// Erased entities that are restored all the same, because of their messages; nil for none.
     public internal(set) var notErased: [NotErased]?
     /// The source cluster's erasures are included up to this time, in ISO 8601. Later ones must be repeated. Nil if
     /// neither the source nor the list has a time.
     public internal(set) var erasuresCompleteUntil: String?
-    /// Set if the list may include later erasures too, because it is from a later cluster or has no time.
+    /// Set if the list may include later erasures too, because another cluster is applied or the list has no time.
     public internal(set) var laterErasures: LaterErasures?
     /// The kinds that get more shards; nil for none.
     public internal(set) var multiplied: [Multiplied]?
@@ -156,6 +169,6 @@ public struct RestoreReport: Encodable, Sendable {
         /// Its id.
         public let id: String
         /// Why it cannot be left out.
-        public let reason: String
+        public let reason = "it has messages on their way, which would be lost. Erase it once the cluster runs"
     }
 }

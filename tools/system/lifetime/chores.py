@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.waiting import attempts
 
-from .cluster import IN_DOUBT, REFUSED, UNAVAILABLE, USAGE
+from .cluster import IN_DOUBT, PENDING, REFUSED, UNAVAILABLE, USAGE
 from .gateway import Answer
 from .ledgers import charge_on_the_command_line
 from .life import Life
@@ -101,7 +101,7 @@ def erase_many(life: Life, dice: random.Random) -> None:
     life.judge.expect("erasing-many", asked.code == USAGE, f"without --yes, {asked}")
     attempts.clear()
     result = _until_decided(life, lambda: attempt("--yes"))
-    is_true = result.code == 0 and result.json["counted"] == result.json["erased"]
+    is_true = result.code in (0, PENDING) and result.json["counted"] == result.json["erased"]
     is_true = is_true and (len(attempts) > 1 or result.json["erased"] == len(load.erased))
     life.judge.expect("erasing-many", is_true, f"{len(load.erased)} counters match, and {result}")
     load.finished = time.monotonic()

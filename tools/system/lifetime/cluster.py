@@ -24,7 +24,7 @@ NODES_MAX = 7
 KINDS = ("account", "order", "counter", "ledger")
 TAGGED = ("counter", "ledger")
 # Exit codes.
-USAGE, REFUSED, UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 64, 65, 69, 74, 75, 76
+USAGE, REFUSED, UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED, PENDING = 64, 65, 69, 74, 75, 76, 79
 # An impatient operator starts these twice. The model needs no receipt of the second one.
 REPEATABLE = {
     "archive stop",
@@ -225,9 +225,11 @@ class Cluster:
         may_have_happened = has_twin
         for _ in attempts(self.judge.patience, pause=0.2):
             result = attempt()
-            is_temporary = result.code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL)
+            is_temporary = result.code in (UNAVAILABLE, IN_DOUBT, PENDING, -signal.SIGKILL)
             may_have_happened |= is_temporary
-            if result.code == 0 or (may_have_happened and is_done()):
+            # The steps that need an erasure to be finished wait for it themselves.
+            is_committed = result.code == PENDING and "erase" in result.words
+            if result.code == 0 or is_committed or (may_have_happened and is_done()):
                 return result
             if not is_temporary:
                 break

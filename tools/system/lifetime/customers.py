@@ -127,9 +127,11 @@ class Customers:
 
     def erase(self, entity: Entity, *, insists: bool) -> bool:
         """Returns whether the answer says that nothing is left."""
-        sent, key = time.monotonic(), self.new_key()
+        sent, key, is_upgraded = time.monotonic(), self.new_key(), self.cluster.is_upgraded
         answer = self._until_certain("DELETE", path_of(entity), None, key, insists)
-        if answer.status == 200:
+        if answer.status in (200, 202):
+            is_true = bool(answer.body["pending"]) == (answer.status == 202) or not is_upgraded
+            self.judge.expect("nothing-is-left", is_true, f"erasing {entity}: {answer}")
             self.note_erasure(entity, answer.body, sent, key)
             return not answer.body["pending"]
         if not answer.says_nothing_happened and answer.code != "not-found":
@@ -138,11 +140,11 @@ class Customers:
 
     def repeat_erasure(self, erasure: Erasure) -> None:
         answer = self._until_certain("DELETE", path_of(erasure.entity), None, erasure.key, insists=True)
-        is_same = answer.status == 200 and receipt_of(answer.body) == erasure.receipt
+        is_same = answer.status in (200, 202) and receipt_of(answer.body) == erasure.receipt
         self.judge.expect(
             "erasures-once", is_same, f"{erasure.entity} was erased at {erasure.receipt}; again: {answer}"
         )
-        if answer.status == 200 and not is_same:
+        if answer.status in (200, 202) and not is_same:
             self.note_erasure(erasure.entity, answer.body, erasure.answered)
 
     def note_erasure(self, entity: Entity, body: Any, sent: float, key: str | None = None) -> None:

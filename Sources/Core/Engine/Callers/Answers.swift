@@ -125,8 +125,9 @@ extension Engine {
         case .migration(let group): return migrationListed(group, response)
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
         case .client(let client, let correlation):
-            clients.answer(client, correlation, response, mayChange: origin.mayChange, settings)
-        case .peer(let peer, let id): post(.reply(id: id, response), to: peer)
+            let spoken = response.spoken(in: clients.wireVersion(of: client))
+            clients.answer(client, correlation, spoken, mayChange: origin.mayChange, settings)
+        case .peer(let peer, let id): post(.reply(id: id, response.spoken(in: peers.wireVersion(of: peer))), to: peer)
         case .local(let token):
             outputs.localResponses.append(EngineOutputs.LocalResponse(token: token, response: response))
         }
@@ -135,7 +136,7 @@ extension Engine {
 
     private func readsExpiry(_ caller: Origin.Caller) -> Bool {
         switch caller {
-        case .client(let client, _): clients.version(of: client) >= FormatVersion.windows
+        case .client(let client, _): clients.wireVersion(of: client) >= FormatVersion.windows
         case .peer(let peer, _): peers.wireVersion(of: peer) >= FormatVersion.windows
         default: true
         }

@@ -13,7 +13,7 @@ public struct ClientID: RawRepresentable, Hashable, Sendable {
 struct Clients {
     /// The names in their certificates.
     private var names: [ClientID: String] = [:]
-    /// The protocol version of each connection.
+    /// The newest version of the wire protocol that each connected client speaks.
     private var versions: [ClientID: UInt16] = [:]
     /// In the order of each client's first answer.
     private var waiting: [(client: ClientID, answers: ClientAnswers)] = []
@@ -32,7 +32,7 @@ struct Clients {
 
     func isConnected(_ client: ClientID) -> Bool { versions[client] != nil }
 
-    func version(of client: ClientID) -> UInt16 { versions[client] ?? 0 }
+    func wireVersion(of client: ClientID) -> UInt16 { versions[client] ?? UInt16(FormatVersion.oldest) }
 
     func name(of client: ClientID) -> String? { names[client] }
 
@@ -105,6 +105,17 @@ extension Response {
         }
     }
 
+    /// The response without what this version of the wire protocol lacks.
+    /// - Parameter version: asked for only if it matters.
+    @inline(__always)
+    func spoken(in version: @autoclosure () -> UInt16) -> Response {
+        guard case .failed(var failure) = self, failure.failure.resumeAfter != nil,
+            version() < FormatVersion.resumeAfter
+        else { return self }
+        failure.failure.resumeAfter = nil
+        return .failed(failure)
+    }
+
     /// Whether the same request may be sent again safely.
     fileprivate func changesNothing(ifRequestMayChange mayChange: Bool) -> Bool {
         switch self {
@@ -151,10 +162,8 @@ extension Engine {
 
     /// - Parameters:
     ///   - name: the name in its certificate; nil without one.
-    ///   - version: the highest protocol version that it speaks.
-    package func clientConnected(
-        _ client: ClientID, name: String? = nil, version: UInt16 = UInt16(FormatVersion.newest)
-    ) {
+    ///   - version: the newest version of the wire protocol that it speaks.
+    public func clientConnected(_ client: ClientID, name: String? = nil, version: UInt16 = .max) {
         clients.connected(client, name: name, version: version)
     }
 

@@ -254,11 +254,15 @@ extension ShardReplica {
 
 extension EntityHistory {
     /// The failure for a caller who asks for events from before an erasure at this revision.
+    ///
+    /// Its message ends with that revision, because wire version 9 has no field for it.
     package func failure(ifErasedAt origin: UInt64?) -> RequestFailure? {
         guard let origin, after < origin else { return nil }
-        return RequestFailure(
-            .invalid, .erased,
-            "the entity was erased at revision \(origin), and what it was before is gone, on purpose; ask for events after revision \(origin)"
-        )
+        var failure = Failure(
+            .erased,
+            "the entity was erased at revision \(origin), and what it was before is gone, on purpose; ask for events "
+                + "after revision \(origin)")
+        failure.resumeAfter = origin
+        return RequestFailure(.invalid, failure)
     }
 }

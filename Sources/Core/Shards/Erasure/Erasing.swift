@@ -172,7 +172,7 @@ extension ShardMachine {
                 entity: hash, pepper: pepper, revision: revision, entries: Erasure.differences(entries), keys: keys,
                 first: first)
             erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
-            erasure.time = (TagErasure.time(ofRevision: revision) ?? clock.time).milliseconds
+            erasure.time = Erasure.time(TagErasure.time(ofRevision: revision) ?? clock.time, after: last?.facts)
             let parts = erasure.takeExcessKeys()
             var records: [[UInt8]] = []
             for action in parts + [.erase(erasure)] {

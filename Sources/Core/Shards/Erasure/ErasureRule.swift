@@ -15,6 +15,24 @@ package struct ErasureFacts: Hashable, Sendable {
         self.index = index
         self.time = time.map { WallTime(milliseconds: $0) } ?? TagErasure.time(ofRevision: revision)
     }
+
+    /// Whether both describe one erasure. It keeps its time in every cluster that takes it over.
+    fileprivate func isSame(as other: ErasureFacts) -> Bool {
+        if let time, let otherTime = other.time { return time == otherTime }
+        return revision == other.revision && index == other.index
+    }
+}
+
+extension TombstoneRow {
+    var facts: ErasureFacts { ErasureFacts(revision: revision, index: index, time: time) }
+}
+
+extension Erasure {
+    /// The time to record for an erasure. It is later than that of the last erasure of the same ID or tag, which may be
+    /// from another cluster's clock, so that a cluster's own erasures are always in the order of their times.
+    static func time(_ time: WallTime, after last: ErasureFacts?) -> Int64 {
+        max(time.milliseconds, last?.time.map { min($0.milliseconds, .max - 1) + 1 } ?? .min)
+    }
 }
 
 /// How far a copy goes for an entity.
@@ -46,50 +64,36 @@ package struct LastWrite: Hashable, Sendable {
 package enum ErasureVerdict: Comparable, Sendable {
     /// The copy has that erasure, so the entity is a new one.
     case unaffected
-    /// The erasure's cluster shares no known history with the copy.
-    case unrelated
-    /// Nothing shows which came first.
-    case undecidable
-    /// The copy lacks the erasure, and may have written the entity since.
-    case writtenLater
-    /// Another cluster ran after the erasure, or beside the erasure's cluster. It may have been undone on purpose, or
-    /// made in a staging copy.
-    case leftBehind
+    /// The operator has decided to keep the entity.
+    case ignored
+    /// Nothing may happen until the operator has decided.
+    case undecided
     case covered
-
-    /// Such an entity is kept, and reported.
-    package var isInDoubt: Bool { self != .unaffected && self != .covered }
 }
 
-/// How the cluster that has saved a list relates to one backup or archive.
+/// The cluster that has listed an erasure, as it relates to one backup or archive.
 package struct ListOrigin: Hashable, Sendable {
-    /// Whether both descend from one cluster, by restores or imports.
-    package var isRelated: Bool
-    /// The time up to which the copy's records belong to the same history as the list; nil if they may all belong to
-    /// another one.
-    package var sharedUntil: WallTime?
-    /// When the list's cluster is known to have run, in milliseconds since 1970.
-    package var lifetime: Range<Int64>
-    /// The same for the other related clusters. Empty if the list is from the copy's own cluster.
-    package var otherLifetimes: [Range<Int64>]
-    /// When a restore or an import has made the copy's cluster, unless that is the list's. It may never have run.
-    package var copyBegan: Int64
+    package var cluster: String
+    /// When the list was saved, if it is from the copy's own cluster; nil for any other cluster. A recovery may have
+    /// begun another history since.
+    package var ownUntil: WallTime?
+    /// The operator's decision on that cluster's erasures: `covered`, `ignored` or `undecided`.
+    package var decision: ErasureVerdict
 
-    package init(
-        isRelated: Bool, sharedUntil: WallTime?, lifetime: Range<Int64>, otherLifetimes: [Range<Int64>],
-        copyBegan: Int64 = .min
-    ) {
-        self.isRelated = isRelated
-        self.sharedUntil = sharedUntil
-        self.lifetime = lifetime
-        self.otherLifetimes = otherLifetimes
-        self.copyBegan = copyBegan
+    package init(cluster: String, ownUntil: WallTime?, decision: ErasureVerdict = .undecided) {
+        self.cluster = cluster
+        self.ownUntil = ownUntil
+        self.decision = decision
     }
+
+    package var isOwn: Bool { ownUntil != nil }
 }
 
 /// An erasure in a list, as it relates to one backup or archive.
 ///
-/// ``verdict(on:own:ownOfTag:)`` is the only place that decides whether a list removes an entity from such a copy.
+/// ``verdict(on:own:)`` is the only place that decides whether a list removes an entity from such a copy. **An erasure
+/// of the copy's own cluster removes what was written before it. The operator decides on every other erasure that the
+/// copy lacks.** No time of one cluster is ever taken to be before or after that of another.
 package struct ListedErasure: Hashable, Sendable {
     package var facts: ErasureFacts
     package var origin: ListOrigin
@@ -99,65 +103,29 @@ package struct ListedErasure: Hashable, Sendable {
         self.origin = origin
     }
 
-    /// An erasure covers an entity only if it was certainly meant for that data: the entity was written before it, and
-    /// it was made by the copy's own cluster, or by a related one that is not known to have run beside another.
-    /// - Parameters:
-    ///   - own: the copy's last erasure of the same ID or tag.
-    ///   - ownOfTag: the copy's last erasure of the entity's tag.
-    package func verdict(on write: LastWrite, own: ErasureFacts?, ownOfTag: ErasureFacts?) -> ErasureVerdict {
-        let byOrder = order(of: write, own: own, ownOfTag: ownOfTag)
-        guard byOrder != .unaffected else { return .unaffected }
-        guard origin.isRelated else { return .unrelated }
-        return byOrder == .covered && isLeftBehind ? .leftBehind : byOrder
+    /// - Parameter own: the copy's erasures of the same ID or tag, oldest first.
+    package func verdict(on write: LastWrite, own: [ErasureFacts]) -> ErasureVerdict {
+        if own.contains(where: facts.isSame) { return .unaffected }
+        if certainlyFollows(write, after: own.last) { return .covered }
+        return isIncluded(in: own) ? .unaffected : origin.decision
     }
 
-    /// Two clusters that have run together may still have done so at the erasure, because a lifetime ends with the last
-    /// backup or list, not with the cluster. A cluster that begins without an erasure has left it behind too.
-    var isLeftBehind: Bool {
-        wasPossiblyMade(in: .min..<origin.copyBegan)
-            || origin.otherLifetimes.contains { $0.overlaps(origin.lifetime) || wasPossiblyMade(in: $0) }
-    }
-
-    /// An erasure without a time may have been made whenever its cluster ran.
-    private func wasPossiblyMade(in period: Range<Int64>) -> Bool {
-        facts.time.map { period.contains($0.milliseconds) } ?? period.overlaps(origin.lifetime)
-    }
-
-    /// Whether the write came before the erasure. Times decide that if the erasure has one. Otherwise revisions do, but
-    /// only within one history, because a restore makes a cluster use the same revisions again.
-    private func order(of write: LastWrite, own: ErasureFacts?, ownOfTag: ErasureFacts?) -> ErasureVerdict {
-        if isCertainlyIncluded(in: own) { return .unaffected }
-        if let time = facts.time {
-            if write.time <= time { return .covered }
-            // The copy's erasure of the whole tag stands for that of an ID which it did not have then.
-            return isIncluded(in: own) || isIncluded(in: ownOfTag) ? .unaffected : .writtenLater
-        }
-        let isComparable = origin.sharedUntil.map { write.time <= $0 } ?? false
-        guard let own, isIncluded(in: own) else {
-            return isComparable && write.revision <= facts.revision ? .covered : .undecidable
-        }
+    /// Times decide if the erasure has one. Otherwise revisions do, but only within one history.
+    private func certainlyFollows(_ write: LastWrite, after last: ErasureFacts?) -> Bool {
+        guard let saved = origin.ownUntil else { return false }
+        if let time = facts.time { return write.time <= time && last?.time.map { $0 < time } ?? true }
+        guard write.time <= saved, write.revision <= facts.revision else { return false }
+        guard let last, last.revision >= facts.revision else { return true }
         // Refused commands have no events, so the erasures before and after them have the same revision.
-        let isErasedAgain =
-            own.revision == facts.revision && write.revision <= own.revision && write.index < (facts.index ?? .zero)
-        return isComparable && isErasedAgain ? .covered : .unaffected
+        return last.revision == facts.revision && write.index < (facts.index ?? .zero)
     }
 
-    /// Whether the copy's last erasure of the same ID or tag is this one, or a later one.
-    package func isIncluded(in own: ErasureFacts?) -> Bool {
-        guard let own else { return false }
-        if isCertainlyIncluded(in: own) { return true }
-        return (own.time == nil || facts.time == nil) && origin.sharedUntil != nil && own.revision >= facts.revision
-    }
-
-    private func isCertainlyIncluded(in own: ErasureFacts?) -> Bool {
-        guard let own else { return false }
-        if let time = facts.time, let ownTime = own.time { return ownTime >= time }
-        return own.revision == facts.revision && own.index == facts.index
-    }
-
-    /// The revision with which the copy may record the erasure. One from another history is dropped, because later
-    /// lists would compare it with the revisions of this history.
-    package var revisionInCopy: UInt64 {
-        origin.sharedUntil != nil || TagErasure.isRevision(facts.revision) ? facts.revision : 0
+    /// Whether the copy has this erasure. For one of its own cluster, a later erasure of the same ID or tag counts too.
+    /// - Parameter own: as for `verdict`.
+    package func isIncluded(in own: [ErasureFacts]) -> Bool {
+        if own.contains(where: facts.isSame) { return true }
+        guard origin.isOwn, let last = own.last else { return false }
+        if let time = facts.time, let lastTime = last.time { return lastTime > time }
+        return last.revision >= facts.revision
     }
 }

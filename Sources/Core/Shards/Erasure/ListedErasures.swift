@@ -35,14 +35,6 @@ package struct Listing: Sendable {
     package var keys: [String]
     package var erasure: ListedErasure
 
-    /// Identifies an erasure, whichever parts list it.
-    package struct Key: Hashable, Sendable {
-        fileprivate var pepper: UniqueID
-        fileprivate var hash: UInt64
-        fileprivate var facts: ErasureFacts
-    }
-
-    package var key: Key { Key(pepper: pepper, hash: hash, facts: erasure.facts) }
     var isOfTag: Bool { TagErasure.isRevision(erasure.facts.revision) }
     var keyHashes: [UInt64] { keys.compactMap { UInt64($0, radix: 16) } }
 
@@ -85,34 +77,45 @@ package struct ListedErasures: Sendable {
 
 /// What all listed erasures together mean for one entity.
 package struct Judgement: Sendable {
+    package let entity: [UInt8]
     package private(set) var verdict = ErasureVerdict.unaffected
-    /// The erasures that leave the entity in doubt; none if another one covers it.
-    private(set) var doubted: [Listing] = []
+    /// The erasures that name the entity and that the copy lacks, if none of them covers it.
+    private(set) var unapplied: [Listing] = []
     private var covering: [Listing] = []
-    private let entity: [UInt8]
+    private let write: LastWrite
 
-    /// - Parameter own: returns the last erasure of a name in the entity's shard of the copy.
-    package init(of entity: [UInt8], _ write: LastWrite, by listings: [Listing], own: ([UInt8]) -> ErasureFacts?) {
+    /// - Parameter own: returns the erasures of a name in the entity's shard of the copy, oldest first.
+    package init(of entity: [UInt8], _ write: LastWrite, by listings: [Listing], own: ([UInt8]) -> [ErasureFacts]) {
         self.entity = entity
-        let ownOfTag = Sharding.tag(of: entity).flatMap { own(TagErasure.name(of: $0)) }
+        self.write = write
         for listing in listings {
-            let one = listing.erasure.verdict(on: write, own: own(listing.name(for: entity)), ownOfTag: ownOfTag)
+            let one = listing.erasure.verdict(on: write, own: own(listing.name(for: entity)))
             verdict = max(verdict, one)
-            if one == .covered { covering.append(listing) }
-            if one.isInDoubt { doubted.append(listing) }
+            if one == .covered { covering.append(listing) } else if one != .unaffected { unapplied.append(listing) }
         }
-        if verdict == .covered { doubted = [] }
+        if verdict == .covered { unapplied = [] }
+    }
+
+    /// The clusters on which the operator must decide, each with whether the entity looks newer than its erasures.
+    /// That compares different clocks, so it is only a hint for the operator.
+    package var undecided: [String: Bool] {
+        let open = unapplied.lazy.map(\.erasure).filter { $0.origin.decision == .undecided }
+        let hints = open.map { erasure in (erasure.origin.cluster, erasure.facts.time.map { write.time > $0 } ?? false)
+        }
+        return Dictionary(hints) { $0 && $1 }
     }
 
     /// The erasure with which the copy records that a covered entity is removed. It lists no entries.
-    /// - Parameter revision: of the copy's last erasure of that ID.
-    package func erasure(pepper: UniqueID, after revision: UInt64) -> Erasure {
+    /// - Parameter last: the copy's last erasure of that ID.
+    package func erasure(pepper: UniqueID, after last: ErasureFacts?) -> Erasure {
         let ofID = covering.filter { !$0.isOfTag }
         var erasure = Erasure(
             entity: Erasure.hash(entity, pepper), pepper: pepper,
-            revision: ofID.map(\.erasure.revisionInCopy).reduce(revision, max), entries: [],
+            revision: ofID.map(\.erasure.facts.revision).reduce(last?.revision ?? 0, max), entries: [],
             keys: Set(ofID.filter { $0.pepper == pepper }.flatMap(\.keyHashes)).sorted())
-        erasure.time = covering.compactMap(\.erasure.facts.time).max()?.milliseconds
+        // By this time, later restores recognize the listed erasure of the ID.
+        let time = (ofID.isEmpty ? covering : ofID).compactMap(\.erasure.facts.time).max()
+        erasure.time = time.map { Erasure.time($0, after: last) }
         return erasure
     }
 }

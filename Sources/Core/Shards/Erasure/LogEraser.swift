@@ -11,13 +11,13 @@ package struct LogEraser {
     private var listed = ListedErasures()
     /// The listed erasures that the copy must have in the end, even if it has never had their entities.
     private var inherited: [ListPart] = []
-    /// Those of them that it must not record.
-    private let withheld: Set<Listing.Key>
 
     // What the survey has found.
     private var own = TombstoneTable()
     /// The times of those erasures by their hashes, from their entries. Rows from below format floor 9 have none.
     private var ownTimes: [UInt64: Int64] = [:]
+    /// The erasures that those have replaced, as far as the log still shows them, oldest first.
+    private var replaced: [UInt64: [ErasureFacts]] = [:]
     /// Nil if there is no list.
     private var work: WorkTable?
     private var lives: [[UInt8]: LastWrite] = [:]
@@ -47,9 +47,7 @@ package struct LogEraser {
         var isPartial = false
     }
 
-    /// - Parameter withheld: what any shard's survey has found `doubted`. A cluster that recorded such an erasure would
-    ///   stop reporting the entity, and would list the erasure as its own.
-    package init(withheld: Set<Listing.Key> = []) { self.withheld = withheld }
+    package init() {}
 
     /// Before the survey: adds the erasures of a shard that may have had this one's entities.
     /// - Parameter isInherited: whether the copy must also record those of entities that it does not have.
@@ -84,8 +82,12 @@ package struct LogEraser {
     /// Notes an entry that is retained before that checkpoint. A refusal may be all that is left of its entity.
     package mutating func survey(retained entry: Entry) {
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload) else { return }
-        for erasure in Erasure.all(in: entry) where own.row(ofHash: erasure.entity)?.index == entry.index {
-            ownTimes[erasure.entity] = erasure.time
+        for erasure in Erasure.all(in: entry) {
+            if own.row(ofHash: erasure.entity)?.index == entry.index {
+                ownTimes[erasure.entity] = erasure.time
+            } else {
+                replaced[erasure.entity, default: []].append(erasure.facts)
+            }
         }
         note(record.entity, revision: record.firstRevision &- 1, at: entry.index)
         if case .session? = record.request, lives[record.entity] != nil {
@@ -111,6 +113,7 @@ package struct LogEraser {
         for action in actions {
             switch action {
             case .erase(let erasure) where isCopied:
+                if let last = lastErasure(ofHash: erasure.entity) { replaced[erasure.entity, default: []].append(last) }
                 own.add(erasure, at: entry.index, term: entry.term, forgottenThrough: .zero)
                 ownTimes[erasure.entity] = erasure.time
                 _ = work?.removeAll(of: erasure)
@@ -135,43 +138,55 @@ package struct LogEraser {
         lives[entity, default: LastWrite()].advance(to: LastWrite(time: time, revision: revision, index: index))
     }
 
-    /// Whether the surveyed log has this erasure, or a later one of the same ID or tag.
+    /// Whether the surveyed log has this erasure.
     package func has(_ listing: Listing) -> Bool {
-        own.pepper == listing.pepper && listing.erasure.isIncluded(in: ownErasure(ofHash: listing.hash))
+        own.pepper == listing.pepper && listing.erasure.isIncluded(in: ownErasures(ofHash: listing.hash))
     }
 
-    private func ownErasure(ofHash hash: UInt64) -> ErasureFacts? {
+    /// Whether the surveyed log records that an ID or a tag was erased.
+    package var hasErasures: Bool {
+        own.changedHashes.contains { own.row(ofHash: $0).map { !TagErasure.isOfNothing($0.revision) } ?? false }
+    }
+
+    private func lastErasure(ofHash hash: UInt64) -> ErasureFacts? {
         own.row(ofHash: hash).map {
             ErasureFacts(revision: $0.revision, index: $0.index, time: $0.time ?? ownTimes[hash])
         }
     }
 
-    private func ownErasure(of name: [UInt8]) -> ErasureFacts? {
-        own.pepper.flatMap { ownErasure(ofHash: Erasure.hash(name, $0)) }
+    /// Oldest first.
+    private func ownErasures(ofHash hash: UInt64) -> [ErasureFacts] {
+        lastErasure(ofHash: hash).map { (replaced[hash] ?? []) + [$0] } ?? []
+    }
+
+    private func ownErasures(of name: [UInt8]) -> [ErasureFacts] {
+        own.pepper.map { ownErasures(ofHash: Erasure.hash(name, $0)) } ?? []
     }
 
     /// Nil unless the entity is listed, and was written after the log's own last erasure of it.
     private func judgement(of entity: [UInt8]) -> Judgement? {
         guard let write = lives[entity], write.index > (own.row(of: entity)?.index ?? .zero) else { return nil }
-        return Judgement(of: entity, write, by: listed.listings(of: entity), own: ownErasure(of:))
+        return Judgement(of: entity, write, by: listed.listings(of: entity), own: ownErasures(of:))
     }
 
-    /// The listed entities that are not erased, once the survey is complete. One that is `covered` is kept because
-    /// erasing it would lose messages that it has sent, as it would in a running cluster.
-    package var kept: [(entity: [UInt8], verdict: ErasureVerdict)] {
-        lives.keys.sorted { $0.lexicographicallyPrecedes($1) }.compactMap { entity in
-            guard let verdict = judgement(of: entity)?.verdict, verdict != .unaffected, !isToBeErased(entity) else {
-                return nil
-            }
-            return (entity, verdict)
-        }
+    /// The entities on which the operator must decide, once the survey is complete.
+    /// - Parameter open: as for `receipts`. The copy may have an ID only as the receiver of such a message.
+    package func undecided(open: [OpenMessage] = []) -> [Judgement] {
+        let receivers = Set(open.filter { !isErasedAfterDelivery($0) }.map(\.receiver))
+        return receivers.union(lives.keys).compactMap {
+            judgement(of: $0) ?? (receivers.contains($0) ? judgement(ofDeliveryTo: $0) : nil)
+        }.filter { $0.verdict == .undecided }
+    }
+
+    /// The covered entities that are not erased, once the survey is complete. Erasing them would lose messages that
+    /// they have sent, as it would in a running cluster.
+    package var kept: [[UInt8]] {
+        lives.keys.filter { judgement(of: $0)?.verdict == .covered && !isToBeErased($0) }
+            .sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     /// The listed entities that the copy leaves out, once the survey is complete.
     package var removed: [[UInt8]] { lives.keys.filter(isToBeErased).sorted { $0.lexicographicallyPrecedes($1) } }
-
-    /// The listed erasures that leave an entity in doubt, once the survey is complete.
-    package var doubted: [Listing] { lives.keys.flatMap { judgement(of: $0)?.doubted ?? [] } }
 
     private func isToBeErased(_ entity: [UInt8]) -> Bool {
         judgement(of: entity)?.verdict == .covered && work?.hasMessagesUnderWay(from: entity) != true
@@ -229,19 +244,24 @@ package struct LogEraser {
 
     /// False for a message to a new entity of that id.
     private func precedesErasure(_ message: OpenMessage) -> Bool {
-        let entity = message.receiver
-        if let index = laterDeliveries[message.client]?[message.number],
-            entity.withUnsafeBytes({ filter.isErased($0, at: index) })
-        {
-            return true
-        }
+        if isErasedAfterDelivery(message) { return true }
         // Otherwise only an erasure that the whole log lacks can follow it.
+        let entity = message.receiver
         guard judgement(of: entity) == nil || isToBeErased(entity) else { return false }
+        return judgement(ofDeliveryTo: entity).verdict == .covered
+    }
+
+    /// Whether the log has both the delivery and its receiver's erasure after the end of the copy.
+    private func isErasedAfterDelivery(_ message: OpenMessage) -> Bool {
+        guard let index = laterDeliveries[message.client]?[message.number] else { return false }
+        return message.receiver.withUnsafeBytes { filter.isErased($0, at: index) }
+    }
+
+    private func judgement(ofDeliveryTo entity: [UInt8]) -> Judgement {
         let delivery = LastWrite(time: time, revision: own.row(of: entity)?.revision ?? 0, index: LogIndex(.max))
-        let ofDelivery = Judgement(of: entity, delivery, by: listed.listings(of: entity)) { name in
-            later.last { $0.entity == Erasure.hash(name, $0.pepper) }?.facts ?? ownErasure(of: name)
+        return Judgement(of: entity, delivery, by: listed.listings(of: entity)) { name in
+            ownErasures(of: name) + later.filter { $0.entity == Erasure.hash(name, $0.pepper) }.map(\.facts)
         }
-        return ofDelivery.verdict == .covered
     }
 
     /// The key of the hashes in the copy. A shard has only one.
@@ -249,13 +269,10 @@ package struct LogEraser {
         own.pepper ?? later.last?.pepper ?? inherited.first?.pepper ?? listed.firstPepper ?? .zero
     }
 
-    /// False if the copy cannot record some inherited erasures. Hashes with another key cannot be converted without
-    /// their IDs, and a doubted erasure is withheld. One that was left behind does not count: the operator repeats it
-    /// unless it was undone on purpose, and later restores must not ask for it then.
+    /// False if the copy cannot record some inherited erasures, because hashes with another key cannot be converted
+    /// without their IDs.
     package var keepsAllInherited: Bool {
-        let nothing = TagErasure.ofNothing(pepper: .zero).revision
-        return inherited.allSatisfy { $0.pepper == pepper || $0.erased.allSatisfy { $0.revision == nothing } }
-            && !doubted.contains { $0.erasure.origin.isRelated && !$0.erasure.isLeftBehind }
+        inherited.allSatisfy { $0.pepper == pepper || $0.erased.allSatisfy { TagErasure.isOfNothing($0.revision) } }
     }
 
     /// Records to append. Without them, a replica would consider erased entries a gap, and its list would be too short.
@@ -264,35 +281,37 @@ package struct LogEraser {
     package func records(newPepper: UniqueID? = nil) -> [[UInt8]] {
         let pepper = pepper
         var erasures = later.map { $0.limited(to: end) }
-        var appended = Dictionary(later.lazy.map { ($0.entity, $0.facts) }) { $1 }
-        func last(ofHash hash: UInt64) -> ErasureFacts? { appended[hash] ?? ownErasure(ofHash: hash) }
+        var appended = Dictionary(later.lazy.map { ($0.entity, [$0.facts]) }, uniquingKeysWith: +)
         for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             let hash = Erasure.hash(entity, pepper)
-            guard var erasure = judgement(of: entity)?.erasure(pepper: pepper, after: last(ofHash: hash)?.revision ?? 0)
+            guard var erasure = judgement(of: entity)?.erasure(pepper: pepper, after: lastErasure(ofHash: hash))
             else { continue }
             erasure.entries = Erasure.differences(Array(traces.entries))
             erasure.first = traces.isPartial ? traces.entries.first?.rawValue : nil
             erasure.keys.insertSorted(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
-            erasure.time = [erasure.time, appended[hash]?.time?.milliseconds].compactMap { $0 }.max()
+            if let appended = appended[hash]?.last {
+                erasure.revision = max(erasure.revision, appended.revision)
+                erasure.time = [erasure.time, appended.time?.milliseconds].compactMap { $0 }.max()
+            }
             erasures.append(erasure)
         }
-        // The entities that the log has are erased above, or must stay.
-        let present = Set(lives.keys.filter { judgement(of: $0) != nil }.map { Erasure.hash($0, pepper) })
-        for part in inherited where part.pepper == pepper {
-            for listing in part.erased.lazy.compactMap(part.listing) {
-                guard !present.contains(listing.hash), !withheld.contains(listing.key) else { continue }
-                let (known, time) = (last(ofHash: listing.hash), listing.erasure.facts.time)
-                let revision = max(listing.erasure.revisionInCopy, known?.revision ?? 0)
-                guard !listing.erasure.isIncluded(in: known), time != nil || revision != known?.revision else {
-                    continue
-                }
-                var erasure = Erasure(
-                    entity: listing.hash, pepper: pepper, revision: revision, entries: [],
-                    keys: listing.keyHashes.sorted())
-                erasure.time = time?.milliseconds
-                appended[listing.hash] = erasure.facts
-                erasures.append(erasure)
-            }
+        // The entities that the log has are erased above, or must stay. So must a tag whose erasure was ignored.
+        let judgements = lives.keys.compactMap(judgement(of:))
+        let settled = Set(judgements.flatMap { [Erasure.hash($0.entity, pepper)] + $0.unapplied.map(\.hash) })
+        let listings = inherited.filter { $0.pepper == pepper }.flatMap { $0.erased.compactMap($0.listing) }
+        // In this order, as many as possible keep their times.
+        for listing in listings.sorted(by: { $0.erasure.facts.time ?? .zero < $1.erasure.facts.time ?? .zero }) {
+            let known = ownErasures(ofHash: listing.hash) + (appended[listing.hash] ?? [])
+            let facts = listing.erasure.facts
+            let revision = max(facts.revision, known.last?.revision ?? 0)
+            guard !settled.contains(listing.hash), !listing.erasure.isIncluded(in: known),
+                facts.time != nil || revision != known.last?.revision
+            else { continue }
+            var erasure = Erasure(
+                entity: listing.hash, pepper: pepper, revision: revision, entries: [], keys: listing.keyHashes.sorted())
+            erasure.time = facts.time.map { Erasure.time($0, after: known.last) }
+            appended[listing.hash, default: []].append(erasure.facts)
+            erasures.append(erasure)
         }
         if let newPepper, own.pepper == nil, erasures.isEmpty { erasures = [TagErasure.ofNothing(pepper: newPepper)] }
         return ErasureFilter.records(of: erasures, following: lastRecord)

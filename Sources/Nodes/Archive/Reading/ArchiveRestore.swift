@@ -52,6 +52,12 @@ extension Archive {
         }
         let target = try NewFolder(folder, for: "restore", onDraft: options.onDraft)
         defer { target.discard() }
+        // The restore would refuse too, but only after the whole download.
+        if let failure = options.missingErasures(for: cluster),
+            let known = try? await erasures(for: Contents(of: self)), known.distinctCount > 0
+        {
+            throw failure
+        }
         do {
             // On the disk of the result, as a temporary folder may be too small.
             let scratch = target.draft + "/archive"

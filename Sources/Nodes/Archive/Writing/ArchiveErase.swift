@@ -12,26 +12,14 @@ package struct ErasedFromArchive: Encodable, Sendable {
     package var removed: [RestoreReport.Removed]?
     /// Objects that were replaced.
     package var objects = 0
-    /// How many listed entities stay, because their erasure may not have been meant for them; nil for none.
-    package var notErased: Int?
-    /// Those entities; nil for none.
-    package var kept: [RestoreReport.NotErased]?
     /// What else the user should know about the list, as sentences; nil for nothing.
     package var notes: [String]?
 
-    fileprivate init(_ found: ListedEntities.Findings, by list: ErasureList, for origin: CopyOrigin) {
+    fileprivate init(_ found: ListedEntities.Findings, by list: ErasuresForCopy) {
         entities = found.removed.count
         if !found.removed.isEmpty { removed = found.removed }
-        if !found.kept.isEmpty {
-            notErased = found.kept.count
-            kept = found.kept
-        }
-        let lacking = Set(list.sections(relatedTo: origin).flatMap { $0.mayLack ?? [] }).sorted()
-        let sentences = [
-            lacking.isEmpty ? nil : RestoreReport.note(earlierLossOf: Problem.list(lacking)),
-            RestoreReport.note(unrelated: list.clusters(unrelatedTo: origin)),
-        ].compactMap { $0 }
-        if !sentences.isEmpty { notes = sentences }
+        let lacking = list.earlierLosses.sorted()
+        if !lacking.isEmpty { notes = [RestoreReport.note(earlierLossOf: Problem.list(lacking))] }
     }
 }
 
@@ -40,16 +28,21 @@ extension Archive {
     ///
     /// The list's shards and peppers may differ from the archive's, so this reads all pieces for the ids, stores
     /// erasures of its own at the archive's end, and then searches as an archiver does. It can be repeated.
-    /// - Parameter isDryRun: only reads the archive.
-    /// - Throws: `corrupt` if a piece is damaged, after it has erased from all others.
-    package func erase(_ list: ErasureList, isDryRun: Bool = false, progress: OperationProgress = { _, _ in })
-        async throws -> ErasedFromArchive
-    {
+    /// - Parameters:
+    ///   - applied: as `RestoreOptions.appliedErasures`.
+    ///   - ignored: as `RestoreOptions.ignoredErasures`.
+    ///   - isDryRun: only reads the archive.
+    /// - Throws: `erasures-undecided` before it has changed anything; `corrupt` if a piece is damaged, after it has
+    ///   erased from all others.
+    package func erase(
+        _ file: ErasureList, applying applied: [String] = [], ignoring ignored: [String] = [], isDryRun: Bool = false,
+        progress: OperationProgress = { _, _ in }
+    ) async throws -> ErasedFromArchive {
+        let list = try ErasuresForCopy(file, cluster: cluster, applying: applied, ignoring: ignored)
         let contents = try await Contents(of: self)
         var known = try await erasures(for: contents)
         let total = (isDryRun ? 1 : 2) &* (contents.log.values.reduce(0, &+) &+ contents.parts.values.reduce(0, &+))
-        let end = Coverage(contents).histories.map(\.times.through).max()
-        var finder = ListedEntities(list, forArchiveOf: CopyOrigin(cluster: cluster, copiedUntil: end))
+        var finder = ListedEntities(list)
         var done = Int64(0)
         var unread: [String] = []
         let advice = "Put what is damaged back from a copy, or delete it, and run this again."
@@ -76,7 +69,8 @@ extension Archive {
                 "an archiver still writes to \(address). Nothing was changed. Erase the entities in its cluster instead."
             )
         }
-        var result = ErasedFromArchive(found, by: list, for: finder.origin)
+        try list.requireDecisions(on: found.undecided)
+        var result = ErasedFromArchive(found, by: list)
         if isDryRun { return result }
         for part in ArchivedErasures.parts(of: found.new) {
             _ = try await put(part)

@@ -1,9 +1,6 @@
-import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
-import HoldfastJSON
 import HoldfastJournal
-import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastRaft
@@ -30,44 +27,20 @@ struct ListedEntities {
         /// Erasures after the archive's last entries, and their entities.
         var new: [ArchivedErasure] = []
         var removed: [RestoreReport.Removed] = []
-        /// The listed entities that stay, although the archive lacks their erasure.
-        var kept: [RestoreReport.NotErased] = []
+        var undecided: [(kind: String, judgement: Judgement)] = []
     }
 
-    private let list: ErasureList
-    /// It is complete only when all runs have been read.
-    private(set) var origin: CopyOrigin
-    /// By kind. Only for finding the listed IDs, because these listings do not know the complete origin.
-    private let candidates: [String: ListedErasures]
+    /// By kind.
+    private let listed: [String: ListedErasures]
     private var logs: [GroupID: Log] = [:]
 
-    init(_ list: ErasureList, forArchiveOf origin: CopyOrigin) {
-        self.list = list
-        self.origin = origin
-        candidates = Self.byKind(list.parts(for: origin))
-    }
-
-    private static func byKind(_ parts: [ErasureList.Part]) -> [String: ListedErasures] {
-        parts.reduce(into: [:]) { $0[$1.kind, default: ListedErasures()].add($1.erasures) }
-    }
-
-    private mutating func readAuditLog(in run: Run) throws {
-        if let row = run.checkpoint?.state.entities.first {
-            for act in try JSON.decode(DirectoryState.self, from: row.stored().state).acts { origin.add(act) }
-        }
-        for entry in run.entries where entry.type == .record {
-            let record = try EntryRecord(encoded: entry.payload)
-            guard case .general(let events) = try JSON.decode(DirectoryEvents.self, from: record.events) else {
-                continue
-            }
-            for case .acted(let act) in events { origin.add(act) }
-        }
+    init(_ list: ErasuresForCopy) {
+        listed = list.parts.reduce(into: [:]) { $0[$1.kind, default: ListedErasures()].add($1.erasures) }
     }
 
     mutating func look(in run: Run) throws {
-        guard run.group != .directory else { return try readAuditLog(in: run) }
         let kind = run.descriptor.kind
-        guard let listed = candidates[kind] else { return }
+        guard let listed = listed[kind] else { return }
         var log = logs.removeValue(forKey: run.group) ?? Log(kind: kind, number: run.descriptor.number)
         defer { logs[run.group] = log }
         log.end = max(log.end, run.end.index, run.checkpoint?.point.index ?? .zero)
@@ -91,14 +64,12 @@ struct ListedEntities {
     }
 
     func findings(in history: UInt64, besides known: ArchivedErasures) -> Findings {
-        let listed = Self.byKind(list.parts(for: origin))
         let filters = known.filters(for: history)
         let archived = filters.mapValues { filter in
             Dictionary(
                 filter.erasures.sorted { $0.before < $1.before }.map { erasure, index in
-                    (erasure.entity, ErasureFacts(revision: erasure.revision, index: index, time: erasure.time))
-                }
-            ) { $1 }
+                    (erasure.entity, [ErasureFacts(revision: erasure.revision, index: index, time: erasure.time)])
+                }, uniquingKeysWith: +)
         }
         let groups = Dictionary(grouping: logs.sorted { $0.value.number < $1.value.number }, by: \.value.kind)
             .mapValues { $0.map(\.key) }
@@ -107,22 +78,21 @@ struct ListedEntities {
             guard let listed = listed[log.kind], let shards = groups[log.kind] else { continue }
             let peppers = log.matches.keys.lazy.compactMap { listed.listings(of: $0).first?.pepper }
             guard let pepper = filters[group]?.pepper ?? peppers.first else { continue }
-            func own(_ name: [UInt8]) -> ErasureFacts? { archived[group]?[Erasure.hash(name, pepper)] }
+            func own(_ name: [UInt8]) -> [ErasureFacts] { archived[group]?[Erasure.hash(name, pepper)] ?? [] }
             for (id, match) in log.matches {
                 // An erasure that the archive has in one shard concerns no other; `ApplicableErasures` has the reason.
                 let listings = listed.listings(of: id).filter { listing in
                     let home = shards[listing.shard % shards.count]
-                    return home == group || !listing.erasure.isIncluded(in: archived[home]?[listing.hash])
+                    return home == group || !listing.erasure.isIncluded(in: archived[home]?[listing.hash] ?? [])
                 }
                 var write = match.write
                 if match.isInCheckpoint { write.time = max(write.time, log.checkpointTime) }
                 let judgement = Judgement(of: id, write, by: listings, own: own)
                 switch judgement.verdict {
-                case .unaffected: break
-                case .unrelated, .undecidable, .writtenLater, .leftBehind:
-                    found.kept.append(RestoreReport.NotErased(kind: log.kind, entity: id, judgement.verdict))
+                case .unaffected, .ignored: break
+                case .undecided: found.undecided.append((log.kind, judgement))
                 case .covered:
-                    var erasure = judgement.erasure(pepper: pepper, after: own(id)?.revision ?? 0)
+                    var erasure = judgement.erasure(pepper: pepper, after: own(id).last)
                     erasure.first = log.end.next.rawValue
                     found.removed.append(RestoreReport.Removed(kind: log.kind, entity: id))
                     found.new.append(
@@ -132,7 +102,6 @@ struct ListedEntities {
             }
         }
         found.removed.sort { ($0.kind, $0.id) < ($1.kind, $1.id) }
-        found.kept.sort { ($0.kind, $0.id) < ($1.kind, $1.id) }
         return found
     }
 }

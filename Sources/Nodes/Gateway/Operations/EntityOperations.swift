@@ -25,9 +25,13 @@ extension HTTPOperation {
             "Erase all entities that match a filter, provided that their number equals `count`",
             role: .operate, scope: .erasure, label: "list",
             parameters: (ListParameter.filters + [.parameters]).map(Parameter.init) + [.count, .idempotencyKey],
-            responses: .read(erasureReport, "All matching entities were erased")
+            responses: .read(erasureReport, "All matching entities were erased, and their data is gone from every node")
                 .adding(
-                    202, "Some matching entities were not erased. Count again, and repeat the request", erasureReport
+                    202,
+                    """
+                    With `unfinished`, some matching entities were not erased, so count again and repeat the request. \
+                    With `pending`, all are erased, but those nodes may still have the data, so do not repeat it
+                    """, erasureReport
                 )
                 .adding(409, "The number of matching entities differs from `count`, so nothing was erased"),
             handler: eraseMany),
@@ -56,13 +60,16 @@ extension HTTPOperation {
         HTTPOperation(
             .delete, "/v1/entities/{kind}/{id}", id: "{kind}-erase", "Erase an entity on all nodes",
             role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey, .ifMatch],
-            responses: .read(
-                .reference("Any"), "The erasure is committed. The body shows which nodes have already removed the data"
-            )
-            .adding(409, "The entity's shard is too busy").adding(
-                504, "The entity may have been erased. Retry with the same idempotency key."
-            )
-            .adding(412, "The entity's revision does not satisfy If-Match"),
+            responses: .read(.reference("Any"), "The entity is erased, and its data is gone from every node")
+                .adding(
+                    202,
+                    "The erasure is committed, but the nodes in `pending` may still have the data. `advice` says how to wait",
+                    .reference("Any")
+                )
+                .adding(409, "The entity's shard is too busy").adding(
+                    504, "The entity may have been erased. Retry with the same idempotency key."
+                )
+                .adding(412, "The entity's revision does not satisfy If-Match"),
             handler: erase),
     ]
 }
@@ -288,9 +295,11 @@ private func erase(_ request: APIRequest) async throws -> Answer {
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     var revision = condition?.onlyRevision
     if revision == nil { revision = try await condition?.revision(for: request) }
-    return Answer(
-        json: try await request.erase(
-            entity, of: request.target.kind, key: key, ifRevision: revision, patience: .seconds(1)))
+    let document = try await request.erase(
+        entity, of: request.target.kind, key: key, ifRevision: revision, patience: ErasureStatus.patience)
+    var answer = Answer(json: document)
+    if !document.pending.isEmpty { answer.status = .accepted }
+    return answer
 }
 
 extension Parameter {
@@ -307,7 +316,10 @@ private let bulkErasureMax: Int64 = 100_000
 
 private let erasureReport = JSONValue.record(
     ["counted": .count, "erased": .count, "changed": .count, "unknown": .count, "remaining": .count],
-    optional: ["unfinished": .text, "erasedWithoutEvents": .count, "note": .text, "otherKinds": .list(of: .text)]
+    optional: [
+        "unfinished": .text, "erasedWithoutEvents": .count, "note": .text, "otherKinds": .list(of: .text),
+        "pending": .list(of: .record(["node": .count, "reason": .text])), "advice": .text,
+    ]
 ).named("ErasureReport")
 
 /// Proxies give up on a silent request, and then nobody learns what was erased.
@@ -343,7 +355,9 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
     if request.isStillAuthorized, request.limits.prefixes == nil {
         await erasure.addOtherKinds(to: &report, where: request.limits.allows(kind:))
     }
+    let status = await erasure.status(after: report, until: .now + ErasureStatus.patience)
+    report.add(status, toWait: ErasureStatus.waitCommand(for: [kind]))
     var answer = Answer(json: report)
-    if report.unfinished != nil { answer.status = .accepted }
+    if report.unfinished != nil || report.pending != nil { answer.status = .accepted }
     return answer
 }

@@ -113,7 +113,7 @@ enum FieldMeanings {
         "{kind}-erase": [
             "receipt": "The shard and log entry in which the erasure was recorded.",
             "clean": "The numbers of the nodes that have removed the entity's data from their journals.",
-            "pending": "The nodes that have not removed the data yet.",
+            "pending": "The nodes that may still have the data, each with its `node` and a `reason`.",
         ],
         "{kind}-erase-many": [
             "counted": "The number of entities that matched the filter.",

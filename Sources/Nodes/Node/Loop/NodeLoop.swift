@@ -20,6 +20,8 @@ final class NodeLoop {
     let journal: Journal
     let logger: Logger
     let clock = MonotonicClock()
+    /// As in `NodeConfiguration`.
+    var clockSkew = Span.zero
     var transport: Transport!
     let calls: Calls
 
@@ -107,7 +109,7 @@ final class NodeLoop {
 
     // MARK: Turns
 
-    func beginTurn() { engine.beginTurn(now: clock.now, wall: clock.wall) }
+    func beginTurn() { engine.beginTurn(now: clock.now, wall: clock.wall + clockSkew) }
 
     /// A whole turn of the engine.
     func turn(_ body: (Engine) -> Void) {

@@ -28,6 +28,8 @@ package struct ErasureDocument: Encodable, Sendable {
     /// The nodes whose journals no longer contain anything of the entity.
     package var clean: [NodeID]
     package var pending: [ErasureProgress.PendingNode]
+    /// Set if nodes are pending: says so, and how to wait for them.
+    package var advice: String?
     /// Why a message may create the entity again; nil if none was on its way.
     package var note: String?
 

@@ -78,18 +78,12 @@ extension ClusterOperator {
         let incoming = try await questions.awaitMessages(to: entity)
         let (shard, receipt) = try await questions.erase(entity, key: key, ifRevision: ifRevision)
         await audit("erase", "entry \(receipt.index) of \(shard)")
-        let progress: ErasureProgress
-        do throws(Failure) { progress = try await questions.progress(of: receipt, in: shard, patience: patience) } catch
-        {
-            throw Failure(
-                .outcomeUnknown,
-                "the entity is erased at revision \(receipt.revision), but it is unknown whether the journals are wiped "
-                    + "yet, as the shard's leader does not respond")
-        }
+        let status = await questions.erasureStatus(in: shard.number, at: receipt.index, patience: patience)
+        let again = key.map { ", or repeat the request with the idempotency key \(Printable.text($0))" } ?? ""
         return ErasureDocument(
             receipt: .init(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision),
-            clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node },
-            note: incoming.note)
+            clean: status.clean, pending: status.pending,
+            advice: status.advice(toWait: ErasureStatus.waitCommand(for: [kind]) + again), note: incoming.note)
     }
 
     /// Erases the entities that were counted. The act is recorded first, as the process may not live to its end.

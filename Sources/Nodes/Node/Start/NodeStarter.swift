@@ -146,6 +146,7 @@ struct NodeStarter: Sendable {
                 loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog,
                 ready: ready, ended: ended)
             core.effects = configuration.effects
+            core.clockSkew = configuration.clockSkew.span
             core.executionFile = recorder
             core.seeds = joiner.otherSeeds
             core.secondCluster = secondCluster
@@ -321,8 +322,8 @@ struct NodeStarter: Sendable {
         if SmallSteps.areOn { SmallSteps.lower(&settings) }
         let engine = Engine(
             recovery: recovery, cluster: cluster, node: node, runtimes: runtimes, settings: settings,
-            seed: UInt64.random(in: .min ... .max), entropy: { entropy.next() }, now: clock.now, wall: clock.wall,
-            recorder: recorder, lastExecution: last)
+            seed: UInt64.random(in: .min ... .max), entropy: { entropy.next() }, now: clock.now,
+            wall: clock.wall + configuration.clockSkew.span, recorder: recorder, lastExecution: last)
         switch membership {
         case .known: engine.announceStart(address: address)
         case .founder: engine.found(name: configuration.name, address: address)

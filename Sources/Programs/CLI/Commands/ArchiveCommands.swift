@@ -261,8 +261,9 @@ struct ArchiveErase: AsyncParsableCommand {
             twice, and is safe to run again. The entities are removed permanently, even from restores to earlier \
             points in time.
 
-            The command names the entities that it removes. It keeps and names those whose erasure may not have been \
-            meant for this data, and then exits with code 1.
+            The command names the entities that it removes. If an erasure of another cluster than the archive's \
+            names one of them, it changes nothing, and prints the commands that apply or ignore that cluster's \
+            erasures.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -273,7 +274,9 @@ struct ArchiveErase: AsyncParsableCommand {
         completion: .file())
     var erasures: String
 
-    @Flag(help: "Show what would be removed and kept, without changing the archive.")
+    @OptionGroup var decisions: ErasureDecisions
+
+    @Flag(help: "Show what would be removed, without changing the archive.")
     var dryRun = false
 
     @OptionGroup var store: StoreOptions
@@ -282,10 +285,13 @@ struct ArchiveErase: AsyncParsableCommand {
     func run() async throws {
         let list = try ErasureList(file: erasures)
         let archive = try await Archive.open(store.location(from).open())
-        let erased = try await output.withBytesRead { try await archive.erase(list, isDryRun: dryRun, progress: $0) }
+        let erased = try await output.withBytesRead {
+            try await archive.erase(
+                list, applying: decisions.applyErasures, ignoring: decisions.ignoreErasures, isDryRun: dryRun,
+                progress: $0)
+        }
         erased.notes?.forEach(StandardError.line)
         output.show(erased, lines: erased.lines(about: from, isDryRun: dryRun))
-        if let failure = erased.failure { throw failure }
     }
 }
 

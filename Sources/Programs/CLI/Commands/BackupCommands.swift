@@ -145,6 +145,10 @@ struct JournalRestore: AsyncParsableCommand {
             its last entry recorded by that time, according to its leaders' clocks. When you restore a backup, the \
             command first prints how many later entries it leaves out. Restoring from an archive needs free disk \
             space of twice the restored journal's size.
+
+            Entities that were erased after the copy are left out. Without --erasures, the command fetches their \
+            list from the copy's own cluster at --connect, which must respond within a second unless you pass \
+            --timeout. If that fails and the copy records any erasure, the command refuses.
             """)
 
     @Option(
@@ -183,10 +187,15 @@ struct JournalRestore: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "A file that `cluster erasures` wrote. The entities that it certainly covers are left out.",
+            """
+            A file that `cluster erasures` wrote, or `none` to bring back the entities that were erased after the \
+            copy. Default: the list of the copy's own cluster at --connect.
+            """,
             valueName: "file"),
         completion: .file())
     var erasures: String?
+
+    @OptionGroup var decisions: ErasureDecisions
 
     @Option(
         help: ArgumentHelp(
@@ -210,6 +219,7 @@ struct JournalRestore: AsyncParsableCommand {
     var dryRun = false
 
     @OptionGroup var store: StoreOptions
+    @OptionGroup var running: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
@@ -218,7 +228,11 @@ struct JournalRestore: AsyncParsableCommand {
         options.shards = try shardCounts()
         options.taggedKinds = Set(taggedKinds.map(NodeSettings.names) ?? [])
         options.kinds = Program.current.allKinds
-        options.erasuresFile = erasures
+        options.skipsErasures = erasures == "none"
+        options.erasuresFile = options.skipsErasures ? nil : erasures
+        if erasures == nil { options.fetchedErasures = await fetchErasures() }
+        options.appliedErasures = Set(decisions.applyErasures)
+        options.ignoredErasures = Set(decisions.ignoreErasures)
         options.cluster = cluster
         options.isPartial = partial
         options.isDryRun = dryRun
@@ -242,6 +256,16 @@ struct JournalRestore: AsyncParsableCommand {
         }
         report.notes?.forEach(StandardError.line)
         show(report)
+    }
+
+    /// The cluster is often lost, so it gets little time for each response. A long list may still take longer.
+    private func fetchErasures() async -> Result<ErasureList, OperationFailure> {
+        let limit = running.timeout?.duration ?? .seconds(1)
+        do {
+            return .success(try await running.withCluster(within: limit) { try await $0.erasures(timeout: limit) })
+        } catch {
+            return .failure(.describing(error))
+        }
     }
 
     private static func bar(for step: RestoreOptions.Step, isQuiet: Bool) -> ProgressBar {

@@ -284,9 +284,8 @@ struct ClusterErasures: AsyncParsableCommand {
         abstract: "Save the list of erasures, to apply it to a restored backup.",
         discussion: """
             An older backup still contains entities that were erased later. Keep a recent list with your backups, \
-            and pass it to every `journal restore --erasures`, so that the restored cluster's list includes it. \
-            The file keeps the erasures that it already has, even those of another cluster. An erasure removes nothing \
-            from the copies of an unrelated cluster, and the command warns if the file mixes such clusters.
+            for `journal restore --erasures` after the cluster is lost, and for `archive erase`. The file keeps the \
+            erasures that it already has, even those of another cluster.
 
             The file contains keyed hashes of the erased IDs and tags, and the hash keys. Anybody who has it can test \
             whether an ID was erased, so only the user who owns the file can read it.
@@ -300,13 +299,7 @@ struct ClusterErasures: AsyncParsableCommand {
 
     func run() async throws {
         let new = try await cluster.withCluster { try await $0.erasures(timeout: cluster.limit) }
-        let (list, unrelated) = try ErasureFile.save(new, to: to, timeout: cluster.limit)
-        if !unrelated.isEmpty {
-            StandardError.note(
-                "cluster \(new.cluster) shares no known history with \(Problem.list(unrelated)) in \(to). The file "
-                    + "keeps all their erasures, but those of one cluster remove nothing from the copies of an "
-                    + "unrelated one. Use a separate file for each.", asJSON: output.json)
-        }
+        let list = try ErasureFile.save(new, to: to, timeout: cluster.limit)
         let until = list.completeUntil.map { Timestamp.iso8601(milliseconds: $0) }
         let kept = list.count > new.count ? ", of which \(list.count - new.count) only the file had" : ""
         let text =
@@ -315,9 +308,7 @@ struct ClusterErasures: AsyncParsableCommand {
         // The list must be all that a pipe gets.
         guard !["/dev/stdout", "/dev/fd/1"].contains(to) else { return StandardError.note(text, asJSON: output.json) }
         output.show(
-            Written(
-                erasures: list.count, shards: list.shards.count, file: to, completeUntil: until,
-                unrelatedClusters: unrelated.isEmpty ? nil : unrelated), text: text)
+            Written(erasures: list.count, shards: list.shards.count, file: to, completeUntil: until), text: text)
     }
 
     private struct Written: Encodable {
@@ -325,7 +316,6 @@ struct ClusterErasures: AsyncParsableCommand {
         var shards: Int
         var file: String
         var completeUntil: String?
-        var unrelatedClusters: [String]?
     }
 }
 

@@ -12,8 +12,11 @@ struct EntityErase: AsyncParsableCommand {
         abstract: "Erase the state, events and ID of an entity, or of many, on all nodes.",
         discussion: """
             The entity returns to its initial state, but its revision number is not reset. Events of other \
-            entities that mention it, and older backups, are not changed. Nodes that are down erase it when they \
-            return; the output lists them.
+            entities that mention it, and older backups, are not changed.
+
+            The command succeeds only when the data is gone from every node. If a node is still pending after \
+            --timeout, as when it is down, the command names it and exits with 79. The erasure is committed then, so \
+            wait with `entity erasure` instead of erasing again.
 
             With --tag, --prefix or --where, the command first counts the matching entities and shows some of them. \
             Without --yes, it stops there. It erases only the entities that it counted, and skips any that have \
@@ -41,12 +44,8 @@ struct EntityErase: AsyncParsableCommand {
     @Flag(help: "Confirm the operation, which cannot be undone.")
     var yes = false
 
-    @Flag(
-        help: """
-            Wait until every node has erased the entity. With --tag, --prefix or --where, wait for all erasures of \
-            the kind.
-            """)
-    var wait = false
+    @Flag(inversion: .prefixedNo, help: "Wait for all nodes until --timeout, or with --no-wait for only two seconds.")
+    var wait = true
 
     @Option(
         name: .idempotencyKey,
@@ -82,8 +81,9 @@ struct EntityErase: AsyncParsableCommand {
         try await cluster.act { try await ErasureOfMany(command: self, acting: $0).run() }
     }
 
+    var patience: Duration { wait ? cluster.longLimit : ErasureStatus.patience }
+
     private func erase(_ id: String, of kind: String) async throws {
-        let patience = wait ? cluster.longLimit : .seconds(2)
         let key = requestID ?? UniqueID.random().description
         let document = try await cluster.act { acting in
             do {
@@ -98,12 +98,18 @@ struct EntityErase: AsyncParsableCommand {
         let summary =
             "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
             + (nodes.isEmpty ? "" : "; \(document.note == nil ? "nothing is left" : "its data is gone") on \(nodes)")
-        output.show(document, lines: [summary] + document.pending.map { "node \($0.node): \($0.reason)" })
+        output.show(document, lines: [summary] + document.pending.map(\.line))
         if !output.json, let note = document.note { StandardError.line("Note: \(note).") }
-        guard !wait || document.pending.isEmpty else {
-            throw CommandFailure(
-                .unavailable, "timed-out",
-                "the entity is erased, but some journals may still contain it, for the reasons above.")
-        }
+        if let advice = document.advice { throw CommandFailure.erasurePending(advice) }
+    }
+}
+
+extension ErasureProgress.PendingNode {
+    var line: String { "node \(node): \(reason)" }
+}
+
+extension CommandFailure {
+    static func erasurePending(_ advice: String) -> CommandFailure {
+        CommandFailure(.erasurePending, "erasure-pending", advice)
     }
 }

@@ -10,7 +10,7 @@ struct EntityErasure: AsyncParsableCommand {
         abstract: "Show whether an erased entity has been removed from all journals.",
         discussion: """
             This command erases nothing, so it is safe even if the ID has been reused. Without an ID it covers all \
-            erasures of the kind.
+            erasures of the kind. It exits with 79 while a node may still have the data.
             """)
 
     @Argument(help: "The entity's kind, such as `counter`.")
@@ -26,19 +26,18 @@ struct EntityErasure: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let patience = wait ? cluster.longLimit : .seconds(2)
+        let patience = wait ? cluster.longLimit : ErasureStatus.patience
         let status = try await cluster.act { acting in
             try await output.whileWaiting("wiping") {
                 try await acting.erasureStatus(of: id, in: kind, patience: patience)
             }
         }
-        var lines = status.pending.map { "node \($0.node): \($0.reason)" }
+        var lines = status.pending.map(\.line)
         if !status.clean.isEmpty { lines.insert("nothing is left on \(status.clean.listed)", at: 0) }
         if status.shards == 0 { lines = ["no entity of \(kind) has been erased"] }
         output.show(status, lines: lines)
-        guard !wait || status.pending.isEmpty else {
-            throw CommandFailure(
-                .unavailable, "timed-out", "some journals may still contain erased data, for the reasons above.")
+        if let advice = status.advice(toWait: ErasureStatus.waitCommand(for: [kind])) {
+            throw CommandFailure.erasurePending(advice)
         }
     }
 }

@@ -15,6 +15,7 @@ struct ErasureOfMany {
     private struct Part {
         var questions: KindQuestions
         var erasure: BulkErasure
+        var report = BulkErasure.Report(counted: 0, remaining: 0)
 
         var kind: String { questions.kind }
     }
@@ -39,19 +40,20 @@ struct ErasureOfMany {
         // The output of a job is often kept, and must not preserve what is erased.
         for part in parts where !output.json { StandardOutput.line(try await matches(of: part)) }
         StandardOutput.flush()
-        var report = await erase(parts, total: total)
+        var report = await erase(&parts, total: total)
         if isUnconfirmedTag { report.add(note: "to erase the tag in older backups and archives too, add --yes") }
         await output.whileWaiting("checking") { await addKindsLeft(after: parts, to: &report) }
-        show(report)
+        // The counts come before the wait, which the user may interrupt.
+        if !output.json { show(report) }
+        if report.unfinished == nil { await output.whileWaiting("wiping") { await wait(for: parts, &report) } }
+        output.show(report, lines: (report.pending ?? []).map(\.line))
         if let reason = report.unfinished {
             let message = "not all are erased: \(Printable.text(reason)). Run it again to count and erase the rest."
             throw report.unknown > 0
                 ? CommandFailure(.outcomeUnknown, "outcome-unknown", message)
                 : CommandFailure(.unavailable, "failed", message)
         }
-        for part in parts where command.wait {
-            try await output.whileWaiting("wiping") { try await waitUntilWiped(part.kind) }
-        }
+        if let advice = report.advice { throw CommandFailure.erasurePending(advice) }
     }
 
     private func kinds() async throws -> [String] {
@@ -72,7 +74,7 @@ struct ErasureOfMany {
         return parts
     }
 
-    private func erase(_ parts: [Part], total: Int) async -> BulkErasure.Report {
+    private func erase(_ parts: inout [Part], total: Int) async -> BulkErasure.Report {
         // A signal waits for the erasures under way, so that the numbers are true.
         let stop = StopSignal()
         let signals = Task { await Interruption.handle { _ in stop.receive() } }
@@ -80,12 +82,12 @@ struct ErasureOfMany {
         let bar = ProgressBar("erasing", .count("entities"), isQuiet: output.json)
         defer { bar.end() }
         var sum = BulkErasure.Report(counted: 0, remaining: 0)
-        for part in parts {
+        for (position, part) in parts.enumerated() {
             let before = sum.counted
-            sum.add(
-                await acting.erase(
-                    part.erasure, of: part.kind, progress: { bar.show(Int64(before + $0), of: Int64(total)) },
-                    until: { stop.isReceived ? "it was interrupted" : nil }))
+            parts[position].report = await acting.erase(
+                part.erasure, of: part.kind, progress: { bar.show(Int64(before + $0), of: Int64(total)) },
+                until: { stop.isReceived ? "it was interrupted" : nil })
+            sum.add(parts[position].report)
         }
         return sum
     }
@@ -103,20 +105,15 @@ struct ErasureOfMany {
         report.otherKinds = others.isEmpty ? nil : others
     }
 
-    /// Waits for all erasures of the kind: those of an earlier run match no more, but may still be in a journal.
-    private func waitUntilWiped(_ kind: String) async throws {
-        let reason: String
-        do {
-            let status = try await acting.erasureStatus(of: nil, in: kind, patience: command.cluster.longLimit)
-            guard let first = status.pending.first else { return }
-            reason = "node \(first.node): \(first.reason)"
-        } catch let failure as Failure {
-            reason = failure.message
+    private func wait(for parts: [Part], _ report: inout BulkErasure.Report) async {
+        let end = ContinuousClock.now + command.patience
+        var (sum, kinds) = (ErasureStatus(), [String]())
+        for part in parts {
+            let status = await part.erasure.status(after: part.report, until: end)
+            sum.add(status)
+            if !status.pending.isEmpty { kinds.append(part.kind) }
         }
-        let advice = command.kind == nil ? ", run it again" : ": holdfast entity erasure \(kind) --wait"
-        throw CommandFailure(
-            .unavailable, "timed-out",
-            "all are erased, but some journals may still contain them; \(reason). To go on waiting\(advice)")
+        report.add(sum, toWait: ErasureStatus.waitCommand(for: kinds))
     }
 
     // MARK: Output
@@ -149,8 +146,8 @@ struct ErasureOfMany {
     private func show(_ report: BulkErasure.Report) {
         let rest = [(report.changed, "changed and left"), (report.unknown, "unknown"), (report.remaining, "remaining")]
         let counts = ["\(report.erased) erased"] + rest.filter { $0.0 > 0 }.map { "\($0) \($1)" }
-        output.show(report, text: counts.joined(separator: ", "))
-        guard !output.json else { return }
+        StandardOutput.line(counts.joined(separator: ", "))
+        StandardOutput.flush()
         if let others = report.erasedWithoutEvents {
             StandardError.line("Also erased: \(counted(others, "id")) without events.")
         }

@@ -24,12 +24,7 @@ extension RestoreReport {
             lines.append("The list of erasures \(verb) \(counted(erased, "entity", "entities")).")
         }
         if let removed { lines.append(removed.line(isDryRun: isDryRun)) }
-        if let notErased {
-            lines += notErased.map(\.line)
-            lines.append(
-                "If such an erasure is still wanted, repeat it once the cluster runs. If it was undone on purpose or "
-                    + "meant for other data, save later lists to a new file.")
-        }
+        lines += (notErased ?? []).map(\.line)
         return lines + [adviceOnErasures]
     }
 }
@@ -37,30 +32,10 @@ extension RestoreReport {
 extension ErasedFromArchive {
     func lines(about address: String, isDryRun: Bool) -> [String] {
         let count = counted(entities, "entity", "entities")
-        let rest = notErased.map { "\(counted($0, "listed entity is", "listed entities are")) kept" }
         let summary =
             isDryRun
             ? "\(address): \(count) would be erased. Nothing was changed."
-            : "\(address): \(count) newly erased, \(counted(objects, "object")) replaced; "
-                + (rest ?? "no object has an entity of the list")
-        var lines = [summary]
-        if let removed { lines.append(removed.line(isDryRun: isDryRun)) }
-        return lines + (kept ?? []).map(\.line)
-    }
-
-    /// Nil unless an entity is kept in doubt.
-    ///
-    /// The advice names a new file, because in the old one, another running cluster would cast doubt on the repeated
-    /// erasure too.
-    var failure: CommandFailure? {
-        notErased.map { count in
-            CommandFailure(
-                .findings, "unfinished",
-                "the archive keeps \(counted(count, "listed entity", "listed entities")) in doubt. If an erasure is "
-                    + "still wanted, repeat it with `holdfast entity erase` in a cluster that continues this archive: "
-                    + "the running one, or a restore of the archive. If it was undone on purpose or meant for other "
-                    + "data, do not repeat it. In both cases, save that cluster's list to a new file, and run this "
-                    + "command with that file.")
-        }
+            : "\(address): \(count) newly erased, \(counted(objects, "object")) replaced"
+        return [summary] + (removed.map { [$0.line(isDryRun: isDryRun)] } ?? [])
     }
 }

@@ -7,21 +7,15 @@ import HoldfastOperations
 enum ErasureFile {
     /// Saves a list, and keeps the erasures that only the file has.
     /// - Parameter timeout: for another command that saves to the same file.
-    /// - Returns: what the file has now, and its clusters that are unrelated to the list's.
+    /// - Returns: what the file has now.
     /// - Throws: 64 if the file has other content, which may be a damaged list. It is not changed then.
-    static func save(_ list: ErasureList, to path: String, timeout: Duration) throws -> (
-        saved: ErasureList, unrelated: [String]
-    ) {
+    static func save(_ list: ErasureList, to path: String, timeout: Duration) throws -> ErasureList {
         // Devices and pipes have nothing to keep.
-        if let status = Paths.status(of: path), status.st_mode & S_IFMT != S_IFREG {
-            return (try write(list, to: path), [])
-        }
+        if let status = Paths.status(of: path), status.st_mode & S_IFMT != S_IFREG { return try write(list, to: path) }
         return try FileLock.holding(beside: path, timeout: timeout) {
-            guard let status = Paths.status(of: path), status.st_size > 0 else {
-                return (try write(list, to: path), [])
-            }
+            guard let status = Paths.status(of: path), status.st_size > 0 else { return try write(list, to: path) }
             let old = try ErasureList(file: path, otherwise: "It was not changed; move it away, or name another file.")
-            return (try write(list.keeping(old), to: path), list.clusters(unrelatedIn: old))
+            return try write(list.keeping(old), to: path)
         }
     }
 

@@ -70,6 +70,11 @@ struct Invocation {
     private func report(_ error: any Error) -> CommandExit {
         guard var failure = Self.failure(from: error) else { return reportParsing(error) }
         failure.message = Program.current.naming(failure.message)
+        for remedy in failure.remedies {
+            // A dry run shows the same commands as the real one.
+            let words = [Program.current.name] + arguments.filter { $0 != "--dry-run" } + remedy.options
+            failure.message += "\nTo \(remedy.purpose):\n  \(words.map(\.shellWord).joined(separator: " "))"
+        }
         if wantsJSON {
             StandardError.line(Self.json(failure))
         } else {

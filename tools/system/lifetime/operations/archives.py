@@ -24,7 +24,7 @@ def _archive(life: Life) -> Archive:
 
 def _ends(life: Life, words: list[str]) -> tuple[dict[str, int], bool]:
     """The last entry of each shard that a restore keeps, and whether effects are paused."""
-    result = life.cluster.run("journal restore", *words, "--data", "nowhere", "--dry-run", "--json")
+    result = life.cluster.run("journal restore", *words, *copies.NO_LIST, "--data", "nowhere", "--dry-run", "--json")
     life.judge.expect("archive-restores", result.code == 0, str(result))
     return result.json["archive"]["ends"], bool(result.json.get("pausedEffects"))
 

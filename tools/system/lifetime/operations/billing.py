@@ -3,7 +3,10 @@
 Each customer has a tag of its own, and keeps its own count of what it owes. The model does not know these entities.
 """
 
+import json
+import os
 from collections import Counter
+from pathlib import Path
 from typing import Any
 
 from .. import claims
@@ -13,7 +16,7 @@ from ..life import Backup, Life
 from ..model import Entity
 from ..processes import shell
 from ..views import Views
-from .copies import erased_between, go_on_with, make, rest, save_erasures, take_backup
+from .copies import NO_LIST, erased_between, go_on_with, make, rest, save_erasures, take_backup
 
 CREDITS, ESTIMATE = 10_000, 100
 DAYS = ["2026-12-30", "2026-12-31", "2027-01-01"]
@@ -101,7 +104,7 @@ class Payer:
 
 def _leave_during_a_call(life: Life, payer: Payer) -> None:
     call = payer.reserve(DAYS[-1])
-    erased = life.cluster.operate("entity erase", "--tag", payer.tag, "--yes", "--wait")
+    erased = life.cluster.operate("entity erase", "--tag", payer.tag, "--yes")
     life.judge.expect("erasing-many", "otherKinds" not in erased.json, f"{payer.tag} has no other kinds, and {erased}")
     payer.settle(call, DAYS[-1], 1, 422)
     payer.give_up(call, DAYS[-1])
@@ -122,7 +125,7 @@ def _undo_a_sale(life: Life, payer: Payer) -> None:
     take_backup(life)
     backup, folder = life.backups[-1].path, f"undone{life.customers.number()}"
     words = ["--from", backup, "--data", folder, "--until", moment.time, "--except-kinds", "counter", "--json"]
-    result = life.cluster.run("journal restore", *words)
+    result = life.cluster.run("journal restore", *words, *NO_LIST)
     if result.code:
         others = "SELECT 1 FROM shard_status WHERE first_index > 1 AND shard NOT GLOB 'counter/*'"
         is_right = result.error_code == "too-early" and bool(query(f"{backup}/shards.db", others))
@@ -144,7 +147,12 @@ def _leave_after_a_restore(life: Life, payer: Payer, gone: Payer, early: Backup,
     go_on_with(life, node, early.cut, erased, was_paused=early.is_paused, said=said)
     life.cluster.operate("entity erase", "--tag", payer.tag, "--yes")
     folder = f"revived{life.customers.number()}"
-    result = life.cluster.run("journal restore", "--from", late.path, "--data", folder, *save_erasures(life))
+    words = ["--from", late.path, "--data", folder, *save_erasures(life), "--json"]
+    asked = life.cluster.run("journal restore", *words)
+    is_right = asked.error_code == "erasures-undecided" and not os.path.exists(folder)
+    life.judge.expect("operator-choices", is_right, f"the list is another cluster's, and {asked}")
+    successor = json.loads(Path("erasures.json").read_text())["cluster"]
+    result = life.cluster.run("journal restore", *words, "--apply-erasures", successor)
     life.judge.expect("backup-complete", result.code == 0, str(result))
     found = claims.traces([Entity("ledger", each.tag) for each in (payer, gone)], [folder])
     life.judge.expect("nothing-is-left", not found, f"the newest list has left erased tags in a restore: {found}")

@@ -17,6 +17,8 @@ from ..model import Command, Cut, Entity, Receipt
 from ..processes import Result, shell
 from .members import begin_again, grow_to
 
+NO_LIST = ["--erasures", "none"]
+
 
 def _terms(life: Life) -> list[object]:
     return [(shard.get("term"), shard["voters"]) for shard in life.cluster.status()["shards"]]
@@ -113,7 +115,8 @@ def make(life: Life, node: Node, command: str, words: list[str]) -> Result:
     """Creates the node's folder. An attempt that is killed has left a whole one, or none."""
     adds_tags = command == "journal restore" and life.cluster.is_upgraded and not life.cluster.has_tags
     tags = ["--tagged-kinds", ",".join(TAGGED)] if adds_tags else []
-    more = [*sharding.options(life), *tags, "--data", node.folder]
+    lacks_list = command == "journal restore" and not {"--erasures", "--connect"} & set(words)
+    more = [*sharding.options(life), *tags, *(NO_LIST if lacks_list else []), "--data", node.folder]
     result = life.cluster.operate_on_files(command, *words, *more, is_done=exists(node.journal))
     if result.code:
         # What it would have said is lost, and the operator needs to know.
@@ -162,6 +165,11 @@ def save_erasures(life: Life) -> list[str]:
     return ["--erasures", "erasures.json"]
 
 
+def _fetching(life: Life) -> list[str]:
+    """The restore asks the running cluster for its list."""
+    return [*life.cluster.connection(), "--timeout", "60"]
+
+
 def restore(life: Life) -> None:
     """From any backup of this cluster, to any of its moments, with or without the later erasures."""
     if not life.backups or life.dice.random() < 0.3:
@@ -177,7 +185,7 @@ def restore(life: Life) -> None:
         cut = dataclasses.replace(moment.cut, ended=backup.cut.ended)
         erased = erased_between(life, cut, backup.cut)
     if life.dice.random() < 0.6:
-        words += save_erasures(life)
+        words += save_erasures(life) if life.dice.random() < 0.5 else _fetching(life)
         erased = erased_between(life, cut, None)
     said = make(life, node, "journal restore", words)
     if words == ["--from", backup.path]:
@@ -192,7 +200,7 @@ def restore(life: Life) -> None:
 
 def _reaches(life: Life, backup: Backup, moment: Moment) -> bool:
     """A moment is too early only if a shard was trimmed."""
-    words = ["--from", backup.path, "--data", "nowhere", "--until", moment.time]
+    words = ["--from", backup.path, "--data", "nowhere", "--until", moment.time, *NO_LIST]
     result = life.cluster.run("journal restore", *words, "--dry-run", "--json")
     is_trimmed = any(first > 1 for first, _ in _extents(f"{backup.path}/shards.db"))
     is_right = result.code == 0 or (result.error_code == "too-early" and is_trimmed)
@@ -239,7 +247,7 @@ def _has_replaced_entries(life: Life, path: str) -> bool:
 
 def _restorable_cut(life: Life, path: str, before: Moment, ended: float) -> Cut | None:
     """What a restore of the copy keeps; None if it is refused, or if the model cannot follow it."""
-    result = life.cluster.run("journal restore", "--from", path, "--data", "nowhere", "--dry-run", "--json")
+    result = life.cluster.run("journal restore", "--from", path, "--data", "nowhere", *NO_LIST, "--dry-run", "--json")
     extents = query(path, "SELECT shard, first_index, last_index FROM shard_status WHERE shard != 'directory'")
     views.check_atomic(life, [views.Views(path)])
     lacks_shards = len(extents) < len(life.cluster.log_ends()) - 1

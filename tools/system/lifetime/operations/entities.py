@@ -27,7 +27,7 @@ def erase(life: Life) -> None:
     )
     life.customers.conclude(deposit, Answer(200, answer.json))
     # An impatient operator erases again while the nodes still overwrite the entity.
-    for wait in [[], ["--wait"]] if life.settings.is_impatient else [["--wait"]]:
+    for wait in [["--no-wait"], []] if life.settings.is_impatient else [[]]:
         sent = time.monotonic()
         erased = life.cluster.operate("entity erase", *account, "--yes", *wait)
         life.customers.note_erasure(account, erased.json, sent)
