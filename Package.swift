@@ -92,7 +92,7 @@ let package = Package(
                 .embedInCode("V0006_schedules.sql"), .embedInCode("V0007_work.sql"),
                 .embedInCode("V0008_erasures.sql"), .embedInCode("V0009_runs.sql"), .embedInCode("views.sql"),
             ]),
-        // Evaluates the SQL expressions of lists and aggregates.
+        // Evaluates the expressions of lists and aggregates.
         .module(
             "Shells/Queries",
             [
@@ -331,7 +331,7 @@ let package = Package(
         .suite(
             "CrashTestingTests",
             core("CHoldfastSQLite", "HoldfastCrashTesting", "HoldfastMigrations", "HoldfastProcesses")),
-        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastExpressions", "HoldfastSimulator", "HoldfastTesting")),
+        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastSimulator", "HoldfastTesting")),
         .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
         .suite(
             "MacrosTests",
@@ -379,8 +379,8 @@ let package = Package(
 
 /// Shared by the decoders' tests and the fuzzer.
 let decoders: [Target.Dependency] = core(
-    "HoldfastArchive", "HoldfastCLI", "HoldfastJournal", "HoldfastGateway", "HoldfastOperations", "HoldfastTransport",
-    .httpTypes, .nioCore)
+    "HoldfastArchive", "HoldfastCLI", "HoldfastExpressions", "HoldfastJournal", "HoldfastGateway", "HoldfastOperations",
+    "HoldfastTransport", .httpTypes, .nioCore)
 // The same folder is a test suite and, for tools/fuzz, a program with libFuzzer.
 if Context.environment["HOLDFAST_FUZZ"] == nil {
     package.targets.append(

@@ -43,7 +43,7 @@ plugins:
         docs/operate/size-a-cluster.md#production-checklist: docs/operate/deploy.md#production-checklist
         docs/reference/compatibility.md: CHANGELOG.md
         docs/reference/known-limits.md#archives: docs/operate/archive.md
-        docs/reference/known-limits.md#conditions: docs/guides/lists-and-feeds.md#conditions-that-may-surprise-you
+        docs/reference/known-limits.md#conditions: docs/guides/lists-and-feeds.md#conditions
         docs/reference/known-limits.md#loads: docs/reference/loader.md
         docs/reference/known-limits.md#crash-tests: docs/guides/test-recovery.md#what-a-test-can-miss
         docs/guides/ledgers.md#a-service-in-python: docs/guides/ledgers.md#reserve-with-a-client

@@ -30,7 +30,7 @@ extension EndToEnd {
                 try await expect("counter sum --where 0 --where 1", "given twice", exit: 64)
                 try await expect("counter sum --prefix ''", "is empty", exit: 64)
                 try await expect(
-                    "entity list counter --order-by balance+desc --limit 2 --select (0)", "a2\t1\t0\nb\t1\t0")
+                    "entity list counter --order-by balance+desc --limit 2 --select (revision)", "a2\t1\t1\nb\t1\t1")
                 try await expect("entity list counter --order-by balance", "needs a --limit", exit: 64)
 
                 try await expect("counter get a1 b --at 1d", "a1\t0\nb\t0")
@@ -39,7 +39,7 @@ extension EndToEnd {
                 try await expect("entity get nothing a1 --at 1d", "nothing", exit: 66)
 
                 try await expect("entity erase counter --prefix a", "--yes --count 2", exit: 64)
-                try await expect(#"entity erase counter --where "balance">6"#, "1 of 3 entities match", exit: 64)
+                try await expect("entity erase counter --where 6<balance", "1 of 3 entities match", exit: 64)
                 try await expect("entity erase counter --where balance>6", #"a2  {"balance":7}"#, exit: 64)
                 try await expect("entity erase counter --yes", "name one entity", exit: 64)
                 try await expect("entity erase counter b --prefix a --yes", "name one entity", exit: 64)

@@ -19,6 +19,13 @@ struct Order: Entity {
             allCases.prefix { $0 != right }.contains(left)
         }
     }
+    enum Urgency: Codable, Comparable { case low, high }
+    /// It is stored as a number, but has an order of its own.
+    struct Size: RawRepresentable, Codable, Comparable {
+        var rawValue: Int
+
+        static func < (left: Self, right: Self) -> Bool { left.rawValue > right.rawValue }
+    }
     struct Line: Codable, Hashable {
         var price: Decimal = 0
         var count = 0
@@ -44,6 +51,9 @@ struct Order: Entity {
     var shares: [Plan: Int] = [:]
     var first = Line()
     var lines: [Line] = []
+    var labels: Set<String> = []
+    var urgency = Urgency.low
+    var size = Size(rawValue: 0)
 
     enum Event: Codable { case none }
     mutating func apply(_ event: Event) {}
@@ -66,6 +76,8 @@ struct Order: Entity {
         b.hazard = .high
         b.holds = ["call": 2]
         b.lines = [Line(price: 100), Line(price: 25)]
+        b.labels = ["blue", "red"]
+        b.size = Size(rawValue: 2)
         c.balance = 500
         c.name = "cy"
         c.total = 1_250

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastEntities
 import HoldfastExpressions
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastSchemas
 import HoldfastShards
@@ -10,111 +11,148 @@ import Testing
 
 @testable import HoldfastQueries
 
-/// Users' scripts rely on the checker's rules, so a difference in this transcript needs an entry in the changelog.
+/// Users' scripts rely on the checker's rules, so a difference in these transcripts needs an entry in the changelog.
 @Suite(.queued) struct VerdictTests {
-    @Test func `every expression has its recorded verdict`() throws {
+    @Test(arguments: [("accepted", "gives: "), ("rejected", "rejected: ")])
+    func `every expression has its recorded verdict`(name: String, beginning: String) throws {
         let transcripts = Transcripts()
         var lines: [String] = []
-        for line in try transcripts.text("verdicts").components(separatedBy: "\n") where !line.hasPrefix(" ") {
+        for line in try transcripts.text(name).components(separatedBy: "\n") where !line.hasPrefix(" ") {
             lines.append(line)
             guard !line.isEmpty, !line.hasPrefix("#") else { continue }
-            lines.append("    " + (try Question(line).verdict()))
+            let verdict = try Question(line).verdict()
+            #expect(verdict.hasPrefix(beginning), "\(line)")
+            lines.append("    " + verdict)
         }
-        let difference = transcripts.difference(lines.joined(separator: "\n"), "verdicts")
+        let difference = transcripts.difference(lines.joined(separator: "\n"), name)
         #expect(difference == nil)
+    }
+
+    @Test func `a kind's own field named tag must be told from the ID's tag`() throws {
+        let schema: JSONValue = ["type": "object", "properties": ["tag": ["type": "string"]]]
+        func verdict(_ line: String) throws -> String { try Question(line, schema, [#"{"tag":"red"}"#]).verdict() }
+        for line in ["group-by tag", "where tag = '@x'", "select tag", "order-by lower(tag)"] {
+            #expect(try verdict(line).contains("Write tag(id) for the first, and state->>'tag'"), "\(line)")
+        }
+        #expect(try verdict("group-by tag(id)") == "gives: null")
+        #expect(try verdict("group-by state->>'tag'") == #"gives: "red""#)
+    }
+
+    @Test func `without a schema, fields can only be selected`() throws {
+        func verdict(_ line: String) throws -> String { try Question(line, [:], [#"{"n":1}"#]).verdict() }
+        #expect(try verdict("select n") == #"gives: {"n":1}"#)
+        #expect(try verdict("where id = 'a' AND revision = 1") == "gives: a")
+        for line in ["where n = 1", "where n IS NULL", "sum n"] {
+            #expect(try verdict(line).contains("can only be selected"), "\(line)")
+        }
+    }
+
+    @Test func `deep nesting is rejected without a trap`() throws {
+        for (open, close) in [("(", ")"), ("NOT ", ""), ("- ", ""), ("abs(", ")"), ("", "+1"), ("", ".a")] {
+            let text = String(repeating: open, count: 200) + "tip" + String(repeating: close, count: 200)
+            #expect(try Question("where \(text) = 1").verdict().contains("levels deep"), "\(open) \(close)")
+        }
+    }
+
+    /// Fuzzes the checker with expressions that have the right syntax, but random types.
+    @Test func `SQLite evaluates whatever the checker accepts`() throws {
+        var random = RandomGenerator(seed: 1)
+        let leaves = """
+            id tag revision state balance tip name isPaid total due paidAt token stage plan hazard holds lines labels \
+            first guests 0 7 -3 2.5 'a' 'gold' 'listed' '2026-12-01' '[]' 'price' true NULL
+            """.split(separator: " ")
+        let forms = """
+            #=#;#<#;#>=#;# IS #;# IS NOT NULL;# IN (#,#);# NOT IN #;# BETWEEN # AND #;# LIKE #;# AND #;# OR #;NOT #;\
+            #+#;#*#;# - #;#/#;#%#;#||#;-#;#->>#;#.price;ifnull(#,#);iif(#,#,#);size(#);length(#);round(#*100);\
+            date(#);unixepoch(#);CAST(# AS TEXT);CAST(# AS REAL);substr(#,#);abs(#)
+            """.split(separator: ";")
+        func expression(depth: Int) -> String {
+            guard depth > 0, Int.random(in: 0..<4, using: &random) > 0 else {
+                return String(leaves.randomElement(using: &random)!)
+            }
+            let form = forms.randomElement(using: &random)!
+            return "(" + form.map { $0 == "#" ? " " + expression(depth: depth - 1) : String($0) }.joined() + ")"
+        }
+        var accepted = 0
+        for _ in 0..<3_000 {
+            let text = expression(depth: .random(in: 1...3, using: &random))
+            guard (try? CheckedExpression(text, schema: Question.schema, for: .grouped)) != nil else { continue }
+            accepted += 1
+            #expect(try Question("group-by \(text)").verdict().hasPrefix("gives: "), "\(text)")
+        }
+        #expect(accepted > 300)
     }
 }
 
-/// A line of the transcript: `KIND USE EXPRESSION [WITH PARAMETERS]`.
+/// A line of a transcript: `USE EXPRESSION [WITH PARAMETERS]`.
 private struct Question {
-    private enum Use: String {
-        case condition = "where"
-        case order = "order-by"
-        case group = "group-by"
-        case erase, select, sum, min, max
-    }
+    static let schema = Schema.forExpressions(Order.self)
+    private static let samples = Order.samples.map { String(decoding: try! JSON.encode($0), as: UTF8.self) }
 
-    private let kind: SampleKind
-    private let use: Use
+    private let use: ListParameter
     private let expression: String
     private let values: [String: JSONText]
+    private let schema: JSONValue
+    private let states: [String]
 
-    init(_ line: String) throws {
+    init(_ line: String, _ schema: JSONValue = Question.schema, _ states: [String] = Question.samples) throws {
         let parts = line.components(separatedBy: " WITH ")
-        let words = parts[0].split(separator: " ", maxSplits: 2).map(String.init)
-        try #require(words.count == 3, "\(line)")
-        kind = try #require(try SampleKind(named: words[0]), "\(line)")
-        use = try #require(Use(rawValue: words[1]), "\(line)")
-        expression = words[2]
+        let words = parts[0].split(separator: " ", maxSplits: 1).map(String.init)
+        try #require(words.count == 2, "\(line)")
+        use = try #require(ListParameter(rawValue: words[0]), "\(line)")
+        expression = words[1]
         values = try JSON.decode([String: JSONText].self, from: Array((parts.dropFirst().first ?? "{}").utf8))
+        (self.schema, self.states) = (schema, states)
     }
 
     /// Takes the steps of a client, and then those of a shard's leader.
     func verdict() throws -> String {
-        do {
-            var parameters = ExpressionParameters(values)
-            let bound = try parameters.bind(expression, as: ListParameter(rawValue: use.rawValue) ?? .condition)
-            let text = CheckedExpression(bound).text
-            if use == .erase, text.mayMeanList { return "rejected: it may mean a list" }
-            if use == .erase, text.mayExcludeJoinedList { return "rejected: it may exclude a joined list" }
-            var selection = selection(of: [.condition, .erase].contains(use) ? text.sql : bound)
-            selection.stateMembers = kind.members
-            selection.stateSchema = kind.schema
+        var parameters = ExpressionParameters(values)
+        let bound: String
+        do throws(Failure) { bound = values.isEmpty ? expression : try parameters.bind(expression, as: use) } catch {
+            return "rejected: " + error.message
+        }
+        let result: ListResult =
+            switch use {
+            case .order: .ranking(order: bound)
+            case .group: .groups(by: bound)
+            case .sum: .aggregate(sum: bound)
+            case .min: .aggregate(min: bound)
+            case .max: .aggregate(max: bound)
+            default: .states
+            }
+        let verdict = verdict(EntitySelection([use: bound], as: result, limit: 10))
+        if use == .condition {
+            #expect(self.verdict(EntitySelection([use: bound], as: .revisions, limit: 10)) == verdict, "an erasure")
+        }
+        return verdict
+    }
+
+    private func verdict(_ selection: EntitySelection) -> String {
+        var selection = selection
+        selection.stateSchema = schema
+        do throws(ConditionError) {
             var walk = try EntityWalk(selection)
-            for (id, state) in zip(["a", "b", "c"], kind.states) {
-                let row = EntityRow(entity: Array(id.utf8), stored: StoredState(revision: 1, state: state))
+            for (id, state) in zip(["a", "b:@x:2026-12-15", "c:@y"], states) {
+                let row = EntityRow(entity: Array(id.utf8), stored: StoredState(revision: 1, state: Array(state.utf8)))
                 try walk.take(row, isHidden: false, StaleStates())
             }
             return describe(walk.page(endingAt: nil))
-        } catch let error as ConditionError {
+        } catch {
             return "rejected: " + error.message.replacing("the expression cannot be used: ", with: "")
-        } catch let failure as Failure {
-            return "rejected: " + failure.message
         }
-    }
-
-    private func selection(of sql: String) -> EntitySelection {
-        let (query, result): (ListQuery, ListResult) =
-            switch use {
-            case .condition: ([.condition: sql], .states)
-            case .erase: ([.condition: sql], .revisions)
-            case .select: ([.select: sql], .states)
-            case .order: ([:], .ranking(order: sql))
-            case .group: ([:], .groups(by: sql))
-            case .sum: ([:], .aggregate(sum: sql))
-            case .min: ([:], .aggregate(min: sql))
-            case .max: ([:], .aggregate(max: sql))
-            }
-        return EntitySelection(query, as: result, limit: 10)
     }
 
     private func describe(_ page: EntityPage) -> String {
         let items: [String] =
             switch use {
-            case .condition, .erase, .order: page.entities.map(\.id)
             case .select: page.entities.map { $0.state?.description ?? "" }
             case .group: (page.groups ?? []).map { "\($0.key)" }
             case .sum: page.aggregate.map { ["\($0.sum)"] } ?? []
             case .min: page.aggregate.map { ["\($0.min)"] } ?? []
             case .max: page.aggregate.map { ["\($0.max)"] } ?? []
+            default: page.entities.map { String($0.id.prefix(1)) }
             }
         return "gives: " + (items.isEmpty ? "nothing" : items.joined(separator: ", "))
-    }
-}
-
-/// The states of the entities a, b and c, and what a leader knows about their kind.
-private struct SampleKind {
-    var members: [String]?
-    var schema: JSONValue?
-    var states: [[UInt8]]
-
-    init?(named name: String) throws {
-        states = try Order.samples.map { try JSON.encode($0) }
-        switch name {
-        case "typed": (members, schema) = (KindForm(Order.self).stateMembers, Schema.forExpressions(Order.self))
-        case "named": members = Mirror(reflecting: Order()).children.compactMap(\.label)
-        case "unknown": break
-        default: return nil
-        }
     }
 }

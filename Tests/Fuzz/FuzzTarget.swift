@@ -16,7 +16,7 @@ import NIOCore
 /// checksums, must give the same bytes; other messages must give bytes with the same meaning.
 enum FuzzTarget: String, CaseIterable, Sendable {
     case frames, handshake, peer, request, response, entry, configuration, checkpoint, json, directory, positions, note,
-        connection, http, batch, load, piece, erasures, listing
+        connection, http, batch, load, piece, erasures, listing, expression
 
     struct Ambiguous: Error, CustomStringConvertible {
         var description: String
@@ -58,6 +58,7 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         case .piece: try piece(bytes)
         case .erasures: try erasures(bytes)
         case .listing: try listing(bytes)
+        case .expression: try expression(bytes)
         }
     }
 

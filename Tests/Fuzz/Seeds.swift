@@ -38,6 +38,7 @@ extension FuzzTarget {
         case .http: Self.httpRequests
         case .batch: Self.batches
         case .load: Self.loadFiles
+        case .expression: Self.expressions
         case .piece: Self.pieces
         case .erasures: Self.erasureLists
         case .listing: Self.listings

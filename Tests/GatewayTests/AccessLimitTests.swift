@@ -202,7 +202,7 @@ import Testing
             }
             #expect(try await ids("all", "/v1/entities/counter?tag=@12") == own)
             #expect(try await ids("12", "/v1/entities/counter") == own)
-            #expect(try await ids("12", "/v1/entities/counter?where=true)OR(true&order-by=id") == own)
+            #expect(try await ids("12", "/v1/entities/counter?where=(true)OR(true)&order-by=id") == own)
             #expect(try await Set(ids("12", "/v1/events/counter", in: "events")) == Set(own))
             #expect(try await ids("two", "/v1/entities/counter?tag=@12") == ["a:@12"])
             #expect(try await ask("12", "GET", "/v1/aggregates/counter?sum=balance", nil).json["sum"] == 3)

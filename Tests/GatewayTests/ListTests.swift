@@ -30,14 +30,14 @@ import Testing
             let one = try await list("?prefix=c24", at: address)
             #expect(one.body == #"{"entities":[{"id":"c24","revision":1,"state":{"balance":24}}],"next":null}"#)
             for (select, state) in [
-                ("balance,+none", #"{"balance":24,"none":null}"#), ("state-%3E%3E'balance'*2", "48"),
-                ("json_array(id,revision)", #"["c24",1]"#), ("upper(id)--", #""C24""#), ("state-%3E'none'", "null"),
+                ("balance,+tag", #"{"balance":24,"tag":null}"#), ("state-%3E%3E'balance'*2", "48"),
+                ("id,revision", #"{"id":"c24","revision":1}"#), ("upper(id)", #""C24""#), ("state-%3E'balance'", "24"),
             ] {
                 let part = try await list("?where=id='c24'&select=\(select)", at: address)
                 #expect(part.body == #"{"entities":[{"id":"c24","revision":1,"state":\#(state)}],"next":null}"#)
             }
             for select in [
-                "a,,b", "balance,balance", "1,2+3", "a%00", "x'ff'", "cast(x'ff'+AS+text)", "hex(zeroblob(600000))",
+                "none", "a,,b", "balance,balance", "1,2+3", "a%00", "x'ff'", "cast(x'ff'+AS+text)", "hex(zeroblob(600000))",
                 "(SELECT+sql+FROM+sqlite_master)", String(repeating: "a", count: 1_025),
             ] { #expect(try await list("?select=\(select)", at: address).errorCode == "bad-expression", "\(select)") }
             for limit in [1, 7, 25] {

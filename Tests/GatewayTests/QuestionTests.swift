@@ -25,7 +25,7 @@ import Testing
         try await run { (ask) async throws in
             for (path, body) in [
                 (
-                    "entities/counter?order-by=balance+desc&limit=2&prefix=a&select=(1)",
+                    "entities/counter?order-by=balance+desc&limit=2&prefix=a&select=(revision)",
                     #"{"entities":[{"id":"a1","revision":1,"state":1},{"id":"a2","revision":1,"state":1}],"next":null}"#
                 ),
                 ("aggregates/counter", #"{"count":4}"#),
@@ -39,12 +39,12 @@ import Testing
                         + #"{"key":1,"count":2,"sum":9007199254740995,"max":"a2"}]}"#
                 ),
                 (
-                    "aggregates/counter?group-by=nullif(substr(id,1,1),'a')",
+                    "aggregates/counter?group-by=iif(id='b',id,NULL)",
                     #"{"count":4,"groups":[{"key":"b","count":1},{"key":null,"count":3}]}"#
                 ),
                 ("aggregates/counter?group-by=id&prefix=z", #"{"count":0,"groups":[]}"#),
                 ("aggregates/counter?where=balance%3E100", #"{"count":2}"#),
-                ("aggregates/counter?where=%22balance%22%3E100", #"{"count":2}"#),
+                ("aggregates/counter?group-by=tag", #"{"count":4,"groups":[{"key":null,"count":4}]}"#),
                 ("aggregates/counter?where=false&sum=balance&max=balance", #"{"count":0,"sum":0,"max":null}"#),
             ] { #expect(try await ask("GET", path).body == body) }
         }
@@ -54,7 +54,8 @@ import Testing
         try await run { (ask) async throws in
             for (path, code, words) in [
                 ("aggregates/counter?sum=balance", "bad-expression", "overflows"),
-                ("aggregates/counter?sum=balanse", "bad-expression", "is null"),
+                ("aggregates/counter?sum=balanse", "bad-expression", "it has: balance"),
+                ("aggregates/counter?where=state-%3E'balance'%3E'1000'", "bad-expression", "Write ->>"),
                 ("aggregates/counter?where=balanse%3E1", "bad-expression", "it has: balance"),
                 ("entities/counter?order-by=Balance", "bad-expression", "it has: balance"),
                 ("entities/counter/a1/balance?at=2020-01-01T00:00:00Z", "unknown-member", "current state"),
@@ -123,7 +124,7 @@ import Testing
                     #"{"count":2,"sum":4}"#
                 ),
                 (
-                    "entities/counter?order-by=id=:id+desc&limit=1&select=:id||':id'", #"{"id":"a3"}"#,
+                    "entities/counter?order-by=id=:id+desc&limit=1&select=id||':id'", #"{"id":"a3"}"#,
                     #"{"entities":[{"id":"a3","revision":1,"state":"a3:id"}],"next":null}"#
                 ),
             ] { #expect(try await ask("GET", path(start, params)).body == body, "\(start)") }
@@ -135,7 +136,7 @@ import Testing
                 #expect(response.errorCode == code, "\(condition) \(params)")
             }
             let openRange = path("entities/counter?count=9&where=date(id)%3E=:first", #"{"first":""}"#)
-            #expect(try await ask("DELETE", openRange).errorCode == "count-mismatch")
+            #expect(try await ask("DELETE", openRange).errorCode == "bad-expression")
             #expect(try await ask("DELETE", path("entities/counter?count=4", "{}")).status == 400)
             #expect(
                 try await ask("DELETE", path("entities/counter?count=3&where=id!=:id", #"{"id":"b"}"#)).status == 200)

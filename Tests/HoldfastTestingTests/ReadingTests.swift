@@ -42,7 +42,7 @@ import Testing
             let sent = try await concerts.questions().entities(in: 0, selection)
             #expect(sent.entities.map(\.state?.description) == [#"{"free":0,"isOpen":true}"#])
             let failure = await #expect(throws: Failure.self) { try await concerts.list(select: "fre", as: Seats.self) }
-            #expect(failure?.code == .unreadableReply)
+            #expect(failure?.code == .badExpression)
         }
     }
 

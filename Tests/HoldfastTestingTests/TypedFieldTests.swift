@@ -1,10 +1,8 @@
 import Foundation
 import Holdfast
-import HoldfastExpressions
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
-import HoldfastShards
 import HoldfastTesting
 import TestSupport
 import Testing
@@ -232,103 +230,33 @@ extension Invoice {
         #expect(Decimal.nan < -1 && ValueOrder.decimal.sortKey(of: .string(nan))! < ValueOrder.decimal.sortKey(of: -1)!)
     }
 
-    @Test func `a written condition uses the declared types, and what was right stays right`() async throws {
-        try await store(Self.four) { (stored) async throws in
-            for (condition, expected) in [
-                ("total > 50", "cd"), ("total > '50'", "cd"), ("state->>'total' <= 25.0", "ab"),
-                ("total = '9.50'", "a"),
-                (#""total" > 50"#, "cd"), ("state->'total' > '50'", "cd"), ("total > - 1e1 AND total < 5 * 5", "a"),
-                ("ifnull(discount, 0) < 11", "abc"), ("discount IS NULL", "ab"), ("total > 50 = false", "ab"),
-                ("max(total, 30) = 30", "ab"), ("min(total, 30) * 2 = 60", "cd"), ("(total, id) > (25, 'a')", "bcd"),
-                ("(total, id) IN ((25, 'b'), (100.0, 'c'))", "bc"), ("(total, id) IN ((25, 'b'))", "b"),
-                ("total IN (SELECT value FROM json_each('[25, 100]') UNION SELECT 9.5)", "abc"), ("total IN ()", ""),
-                ("CASE WHEN isPaid THEN 0 ELSE (total) END > 20", "bd"), ("nullif(total, 25) IS NULL", "b"),
-                ("EXISTS (SELECT 1 FROM json_each(lines) WHERE value->>'price' > 50 LIMIT 1)", "cd"),
-                ("EXISTS (SELECT 1 FROM json_each(state, '$.lines') l WHERE l.value->>'price' > 50)", "cd"),
-                ("(SELECT max(l.value->>'price') FROM json_each(lines) AS l) >= 25", "bcd"),
-                ("due > '\(Self.noon)'", "d"), ("due >= '2026-03-01T13:00:00+01:00'", "cd"),
-                ("due = '2026-03-01'", "a"),
-                ("due < datetime('2026-03-01', '+11 hours')", "a"), ("due = '2026-03-01T12:00Z'", "c"),
-                ("stage = 'listed'", "bc"), ("stage != 'listed'", "ad"), ("stage IN ('draft', 'sold')", "ad"),
-                ("'all' = 'all' OR stage = 'all'", "abcd"), ("stage = lower('LISTED')", "bc"),
-                ("token = 'ab000000-0000-0000-0000-000000000000'", "b"), ("isPaid = 'true'", "c"),
-                // These need no types to be right.
-                ("CAST(total AS REAL) > 50", "cd"), ("total = '25'", "b"), ("total LIKE '12%'", "d"),
-                ("total * 2 > 100", "cd"), ("discount != ''", "cd"), ("ifnull(discount, 'n/a') = 'n/a'", "ab"),
-                ("due >= '2026-03' AND due < '2026-04'", "abcd"), ("due LIKE '2026-03-01T1%'", "bcd"),
-                ("date(due) = '2026-03-01'", "abcd"), ("due > '2026-03-01T11:00:00.000Z'", "cd"),
-                ("state->'$.stage.listed' IS NOT NULL", "bc"), ("state->>'$.stage.sold.count' = 2", "d"),
-                (#"stage = '{"listed":{}}'"#, "bc"), ("plan = 'free' AND plan < 'gold'", "abcd"),
-                ("labels != '[]'", "c"), ("isPaid", "c"), ("state->'isPaid' = 'true'", "c"), ("state != ''", "abcd"),
-                (#"state->'customer' = '"ann"'"#, "acd"), ("'all' IN ('all', state->'customer')", "abcd"),
-                ("stage IN (SELECT value FROM json_each('[\"draft\"]'))", "a"), ("due < CURRENT_TIMESTAMP", "abcd"),
-                ("state->'customer' IN ('ann', json_quote('ann'))", "acd"),
-                (#"stage IN (SELECT value FROM json_each('["draft","sold"]') WHERE value != 'sold')"#, "a"),
-            ] { #expect(try await stored.ids(EntityExpression(sql: condition)).joined() == expected, "\(condition)") }
-            let selected = try await stored.invoices.list(
-                select: "state->>'total'", as: String.self, orderBy: "total", limit: 2)
-            #expect(selected.map(\.state) == ["9.5", "25"])
-            let groups = try await stored.invoices.groups(by: "total > 50", as: Int.self, min: "total", max: "due")
-            #expect(groups.map(\.min) == ["9.5", "100"])
-            #expect(groups.map(\.max) == ["2026-03-01T11:00:00.000Z", "2026-03-01T15:00:00.000Z"])
-            #expect(try await stored.invoices.prepareErasure(matching: "stage != 'listed'").ids.sorted() == ["a", "d"])
-            #expect(try await stored.invoices.prepareErasure(matching: "discount != ''").ids.sorted() == ["c", "d"])
-            await stored.expectRejection(saying: "is a decimal") {
-                try await stored.invoices.prepareErasure(matching: "discount != \("")")
-            }
-        }
-    }
-
-    @Test func `an enum sorts by its JSON, and a string may be meant for another field or for none`() async throws {
-        try await store(Self.four) { (stored) async throws in
-            for (condition, expected) in [
-                (#"stage > '{"draft":{}}'"#, "bcd"), (#"(stage, id) > ('{"listed":{}}', 'b')"#, "cd"),
-                ("'ann' IN (customer, total, due)", "acd"), ("'ANN' IN (customer, token)", ""),
-                ("'b' IN (id, isPaid)", "b"), ("'listed' IN (customer, stage)", "bc"),
-                ("iif(isPaid, due, customer) = 'ann'", "ad"), ("'all' IN ('all', stage)", "abcd"),
-                ("'25' IN ('all', total)", "b"), ("iif('all' = 'all', 1, total = 'all')", "abcd"),
-                ("CASE 'all' WHEN 'all' THEN 1 ELSE due > 'all' END", "abcd"), ("due <= '2026-03-01z'", "abcd"),
-            ] { #expect(try await stored.ids(EntityExpression(sql: condition)).joined() == expected, "\(condition)") }
-            #expect(try await stored.invoices.list(orderBy: "stage desc", limit: 2).map(\.id) == ["d", "b"])
-            #expect(try await stored.invoices.minimum(of: "stage", as: String.self) == #"{"draft":{}}"#)
-            await stored.expectRejection(saying: "WHEN") { try await stored.ids("stage > \(Invoice.Stage.draft)") }
-        }
-    }
-
     @Test func `a comparison that the type does not allow is rejected with advice that works`() async throws {
         try await store(Self.four) { (stored) async throws in
-            let ranks = "CASE stage WHEN 'draft' THEN 0 WHEN 'listed' THEN 1 WHEN 'sold' THEN 2 END"
             for (condition, advice, corrected, expected) in [
-                ("total != '9,5'", "total > 12.5", "total > 12.5", "bcd"),
-                ("due > 1772366400", "unixepoch(due)", "unixepoch(due) > 1772366400", "d"),
+                ("total != '9,5'", "such as 12.5", "total > 12.5", "bcd"),
+                ("discount != ''", "IS NULL", "discount IS NOT NULL", "cd"),
+                ("due > 1772366400", "unixepoch(…)", "unixepoch(due) > 1772366400", "d"),
                 ("due > '03/01/2026'", "'2026-03-01T12:00:00Z'", "due > '2026-03-01T12:00:00Z'", "d"),
                 ("stage != 'lsted'", "'draft', 'listed', 'sold'", "stage != 'listed'", "ad"),
-                ("stage > 'draft'", ranks, "\(ranks) > 0", "bcd"),
-                (#"stage IN ('sold', '{"draft":{}}')"#, "use OR", #"stage = 'sold' OR stage = '{"draft":{}}'"#, "ad"),
+                (#"stage IN ('sold', '{"draft":{}}')"#, "with OR", #"stage = 'sold' OR stage = '{"draft":{}}'"#, "ad"),
                 ("state != 'open'", "state->>'name'", "state->>'state' != 'open'", ""),
-                (
-                    "labels != 'red'", "IN (SELECT value FROM json_each(labels))",
-                    "'red' IN (SELECT value FROM json_each(labels))", "c"
-                ),
-                (
-                    #"stage NOT IN (SELECT value FROM json_each('["sold"]'))"#, "associated values", "stage != 'sold'",
-                    "abc"
-                ),
+                ("labels != 'red'", "'red' IN labels", "'red' IN labels", "c"),
+                ("length(labels) > 0", "size(…)", "size(labels) > 0", "c"),
                 ("state->'customer' != 'ann'", "Write ->>", "state->>'customer' != 'ann'", "b"),
-                ("NOT customer", "customer != ''", "NOT customer != ''", ""),
-                ("sent < CURRENT_TIMESTAMP", "number", "sent < unixepoch() * 1000", "abcd"),
                 ("isPaid != 'yes'", "true or false", "isPaid != true", "abd"),
-                ("state->>'$.first.count' < '10'", "with a number", "state->>'$.first.count' < 10", "abcd"),
+                ("state->>'$.first.count' < '10'", "without quotes", "state->>'$.first.count' < 10", "abcd"),
             ] {
                 await stored.expectRejection(saying: advice) {
                     try await stored.invoices.prepareErasure(matching: EntityExpression(sql: condition))
                 }
                 #expect(try await stored.ids(EntityExpression(sql: corrected)).joined() == expected, "\(corrected)")
             }
-            #expect(try await stored.invoices.list(orderBy: "\(sql: ranks) desc", limit: 2).map(\.id) == ["d", "b"])
-            let cents = "CAST(round(price * 100) AS INTEGER)"
+            let cents = "CAST(round(total * 100) AS INTEGER)"
             await stored.expectRejection(saying: cents) { try await stored.invoices.sum(of: "total") }
-            #expect(try await stored.invoices.sum(of: "\(sql: cents.replacing("price", with: "total"))") == 138_450)
+            #expect(try await stored.invoices.sum(of: "\(sql: cents)") == 138_450)
+            let groups = try await stored.invoices.groups(by: "total > 50", as: Bool.self, min: "total", max: "due")
+            #expect(groups.map(\.min) == ["9.5", "100"])
+            #expect(groups.map(\.max) == ["2026-03-01T11:00:00.000Z", "2026-03-01T15:00:00.000Z"])
         }
     }
 
@@ -337,13 +265,13 @@ extension Invoice {
             let (invoices, name, now, limit) = (stored.invoices, "O'Brien", Self.noon, Decimal(20))
             let overdue = try await invoices.count(matching: "customer = \(name) AND due < \(now) AND total > \(limit)")
             #expect(overdue == 1)
-            let large: EntityExpression = "total > \(limit) -- a comment"
+            let large: EntityExpression = "total > \(limit)"
             #expect(try await stored.ids("\(large) AND customer LIKE \("\(name.prefix(2))%")") == ["b"])
             let named = EntityExpression(sql: "id IN (:ids) OR due = :end", parameters: ["ids": ["a"], "end": now])
             #expect(try await stored.ids("NOT \(named)") == ["b", "d"])
-            #expect(try await invoices.sum(of: "10 -\(-1)", matching: large) == 33)
-            #expect(try await invoices.maximum(of: "min(total, \(99.5))", as: Decimal.self, matching: "true") == 99.5)
-            #expect(try await invoices.minimum(of: "5 / \(2.0)", as: Double.self, prefix: "a", matching: "true") == 2.5)
+            #expect(try await invoices.sum(of: "count -\(-1)", matching: large) == 3)
+            #expect(try await invoices.maximum(of: "ifnull(discount, \(999.5))", as: Decimal.self) == 999.5)
+            #expect(try await invoices.minimum(of: "first.count / \(2.0)", as: Double.self, prefix: "a") == 4.5)
             #expect(
                 try await invoices.groups(by: "customer = \(name)", as: Int.self, matching: large).map(\.count) == [
                     2, 1,
@@ -353,12 +281,12 @@ extension Invoice {
                     "b"
                 ])
             #expect(
-                try await invoices.list(select: "\(7)", as: Int.self, matching: "id = \("a")").items.map(\.state) == [7]
+                try await invoices.list(select: "count + \(7)", as: Int.self, matching: "id = \("a")").items.map(\.state) == [7]
             )
             #expect(try await invoices.prepareErasure(matching: "stage != \(Invoice.Stage.listed)").count == 2)
             #expect(try await invoices.count(tag: "@acme", matching: large) == 0)
             for value in ["total", "id", "state", "", "1", "' OR ''='", "*/ OR 1 /*", ":a"] {
-                #expect(try await stored.ids("\(value) = 'all' OR customer = \(name)") == ["b"], "\(value)")
+                #expect(try await stored.ids("\(value) = id OR customer = \(name)") == ["b"], "\(value)")
                 #expect(try await stored.ids("customer = \(value) OR id=\(value)") == [], "\(value)")
             }
             let long = String(repeating: "'", count: 600)
@@ -418,21 +346,5 @@ extension Invoice {
         #expect(throws: Failure.self) { try maximum(decimals.reversed()) }
         #expect(try maximum([page(early, as: nil), page(late, as: .date)]) == late)
         #expect(try maximum([page(early, as: .date), page(late, as: nil)]) == late)
-    }
-
-    @Test func `any sequence of tokens is rewritten without a trap`() {
-        let words = """
-            ( ) ( ) , total due stage lines value 5 'a' ifnull max json_each state -> ->> - < = IN BETWEEN AND NOT IS \
-            CASE WHEN THEN END SELECT FROM AS LIMIT
-            """.split(separator: " ")
-        let schema = KindRuntime.withForms([Invoice.self])[0].stateSchema
-        var random = RandomGenerator(seed: 1)
-        var rewritten = 0
-        for _ in 0..<2_000 {
-            let text = (0..<Int.random(in: 0...10, using: &random)).map { _ in words.randomElement(using: &random)! }
-            let checked = CheckedExpression(text.joined(separator: " "), schema: schema, for: .sorted)
-            if checked.sql != checked.text.sql { rewritten += 1 }
-        }
-        #expect(rewritten > 0)
     }
 }

@@ -152,7 +152,7 @@ import Testing
             var next: String? = ""
             while let after = next {
                 let selection = EntitySelection(query, as: .idsWithoutEvents, after: Array(after.utf8), limit: 1)
-                let page = try reader.entities(group1, selection, changed: []).get()
+                let page = try reader.entities(group1, selection.typed(), changed: []).get()
                 found.formUnion(page.entities.map(\.id))
                 next = page.next
             }

@@ -39,7 +39,7 @@ import Testing
     private func list(
         _ reader: JournalReader, _ selection: EntitySelection, changed: [EntityRow] = []
     ) throws -> (found: [String], next: String?) {
-        let page = try reader.entities(group1, selection, changed: changed).get()
+        let page = try reader.entities(group1, selection.typed(), changed: changed).get()
         return (page.entities.map { "\($0.id) \($0.revision) \($0.state.map { "\($0)" } ?? "quarantined")" }, page.next)
     }
 
@@ -73,14 +73,14 @@ import Testing
                 return pick(
                     "n > m", "n IS NULL", "m % 2 = 0", "n = 7", "id GLOB '*\(pattern)*'", "id GLOB '[a-é]?*'",
                     "id LIKE '%\(pattern)_%'", "id LIKE '%:%%' ESCAPE ':'", "instr(id, '\(pattern)') > 1",
-                    "m GLOB '-*'", "id GLOB '\(pattern)*'", "id LIKE '\(pattern)%'", "id LIKE '\(pattern)' || '_%'",
+                    "m < 0", "id GLOB '\(pattern)*'", "id LIKE '\(pattern)%'", "id LIKE '\(pattern)' || '_%'",
                     "id NOT GLOB '\(pattern)*'",
                     "revision > 1")
             }
             let condition = "\(term()) \(pick("AND", "OR", "AND NOT")) \(term())"
             let key = pick(
                 "m", "substr(id, 1, instr(id, ':') - 1)", "instr(id, '\(text(upTo: 2))')", "substr(id, 1, 1)",
-                "typeof(n)")
+                "n IS NULL")
             var selection = EntitySelection(
                 [.condition: condition], as: .groups(by: key, sum: "m", max: "id"), limit: 1)
             var grouping = Grouping()
@@ -89,7 +89,7 @@ import Testing
                 selection.after = Array((next ?? "").utf8)
                 let changed = rows.prefix(20).filter { selection.after.lexicographicallyPrecedes($0.entity) }
                 // Pages end after 64 rows.
-                let page = try reader.entities(group1, selection, changed: changed) { false }.get()
+                let page = try reader.entities(group1, selection.typed(), changed: changed) { false }.get()
                 for group in page.groups ?? [] { grouping.add(group.aggregate, to: group.key) }
                 next = page.next
             } while next != nil
@@ -126,7 +126,7 @@ import Testing
         // On a starved machine, a page can also end after each match.
         while true {
             let remaining = changed.filter { selection.takes($0.entity) }
-            let page = try reader.entities(group1, selection, changed: remaining) { false }.get()
+            let page = try reader.entities(group1, selection.typed(), changed: remaining) { false }.get()
             found += page.entities.map(\.id)
             pages += 1
             guard let next = page.next else { break }
@@ -153,7 +153,7 @@ import Testing
         var (found, polls) = ([String](), 0)
         while true {
             let remaining = changed.map { row($0, 2, 2) }.filter { selection.takes($0.entity) }
-            let page = try reader.entities(group1, selection, changed: remaining) {
+            let page = try reader.entities(group1, selection.typed(), changed: remaining) {
                 polls += 1
                 return true
             }.get()
@@ -184,7 +184,7 @@ import Testing
             var pages: [EntityPage] = []
             repeat {
                 selection.after = Array((pages.last?.next ?? "").utf8)
-                pages.append(try reader.entities(group1, selection, changed: []) { false }.get())
+                pages.append(try reader.entities(group1, selection.typed(), changed: []) { false }.get())
             } while pages.last?.next != nil
             return pages
         }
@@ -223,7 +223,7 @@ import Testing
         var (total, pages) = (Aggregate(), 0)
         while true {
             let page = try reader.entities(
-                group1, selection, changed: changed.filter { selection.takes($0.entity) }, stale: stale
+                group1, selection.typed(), changed: changed.filter { selection.takes($0.entity) }, stale: stale
             ) { false }.get()
             total.add(try #require(page.aggregate))
             pages += 1
@@ -268,7 +268,7 @@ import Testing
                     let changed = ids[25...].map { row($0, 2, 2) }.filter {
                         $0.entity.starts(with: selection.prefix) && selection.after.lexicographicallyPrecedes($0.entity)
                     }
-                    let page = try reader.entities(group1, selection, changed: changed).get()
+                    let page = try reader.entities(group1, selection.typed(), changed: changed).get()
                     found += page.entities.map(\.id)
                     guard let next = page.next else { break }
                     selection.after = Array(next.utf8)

@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 @testable import HoldfastJournal
-@testable import HoldfastQueries
+import HoldfastQueries
 @testable import HoldfastShards
 
 /// A shard whose newest states are spread over a checkpoint, a staged checkpoint and memory, and a plain table of them.
@@ -81,7 +81,7 @@ private final class RandomShard {
     func pages(_ first: EntitySelection) throws -> [EntityPage] {
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close() }
-        var (selection, pages) = (first, [EntityPage]())
+        var (selection, pages) = (first.typed(), [EntityPage]())
         repeat {
             selection.after = Array((pages.last?.next ?? "").utf8)
             let remaining = changed.filter { selection.takes($0.entity) }
@@ -104,7 +104,7 @@ private final class RandomShard {
 
     /// The plain table has another name for the field `M`, as SQLite ignores the case of names.
     private func plain(_ expression: String) -> String {
-        expression.replacing("M", with: "capital").replacing("\"", with: "'")
+        expression.replacing("M", with: "capital")
     }
 
     private func columns(_ aggregate: Aggregate) -> [JSONValue] {
@@ -115,9 +115,8 @@ private final class RandomShard {
     func `lists, sums, rankings and groups equal SQLite's`(seed: UInt64, isStaged: Bool) throws {
         let shard = try RandomShard(seed: seed, isStaged: isStaged)
         for _ in 0..<25 {
-            // In `word = "m"` the quoted word is a string, although another expression may have such a member.
             let condition = shard.pick(
-                "", "", "m > 0", "n > m", "M < 50", "id GLOB 'b-*'", "id LIKE 'A1%' AND m != 0", #"word = "m""#,
+                "", "", "m > 0", "n > m", "M < 50", "id GLOB 'b-*'", "id LIKE 'A1%' AND m != 0", "word = 'm'",
                 "revision > 2")
             let prefix = shard.pick("", "", "a", "é:1")
             let filter = "WHERE id GLOB '\(prefix)*' AND (\(condition.isEmpty ? "1" : plain(condition)))"
@@ -145,7 +144,7 @@ private final class RandomShard {
                 .reduce(into: Aggregate()) { $0.add($1) }
             #expect(try [.array(columns(total))] == shard.expected(terms, filter), "\(terms) \(filter)")
 
-            let key = shard.pick("m", "word", "substr(id, 1, 2)", "iif(m > 0, 'x', m)", "M % 3")
+            let key = shard.pick("m", "word", "substr(id, 1, 2)", "iif(m > 0, 9, m)", "M % 3")
             var grouping = Grouping()
             for page in try pages(.groups(by: key, sum: sum, min: min, max: max)) {
                 for group in page.groups ?? [] { grouping.add(group.aggregate, to: group.key) }
@@ -155,39 +154,6 @@ private final class RandomShard {
                 try grouping.sorted.map { .array([$0.key] + columns($0.aggregate)) }
                     == shard.expected("\(plain(key)), \(terms)", grouped), "\(terms) \(grouped)")
         }
-    }
-
-    /// Returns the expression in as many parentheses as it is accepted with alone.
-    private func deepest(_ expression: String, _ check: (String) throws -> RowCondition) -> String {
-        var text = expression
-        while (try? check("(\(text))")) != nil { text = "(\(text))" }
-        return text
-    }
-
-    @Test(arguments: modelSeeds(fixed: 1...2, new: 2))
-    func `expressions that are accepted alone can be evaluated together, however deeply nested`(seed: UInt64) throws {
-        let shard = try RandomShard(seed: seed, isStaged: false)
-        let condition = deepest(shard.pick("m > 0", "M < 50", #"word = "m""#)) { try RowCondition($0) }
-        let sum = deepest(shard.pick("m + 1", "M * 2")) { try RowCondition(value: $0) }
-        let key = deepest(shard.pick("word", "M % 3")) { try RowCondition(value: $0) }
-        let select = deepest("m + 1") { try RowCondition(select: $0) }
-        func pages(_ result: ListResult, select: String = "", isNested: Bool) throws -> [EntityPage] {
-            let text = isNested ? condition : flat(condition)
-            return try shard.pages(EntitySelection([.condition: text, .select: select], as: result, limit: 40))
-        }
-        func flat(_ text: String) -> String { text.filter { !"()".contains($0) } }
-        for isNested in [false, true] {
-            #expect(
-                try pages(.groups(by: key, sum: sum, max: "n"), isNested: isNested)
-                    == pages(.groups(by: flat(key), sum: flat(sum), max: "n"), isNested: false))
-            #expect(
-                try pages(.ranking(order: sum), isNested: isNested)
-                    == pages(.ranking(order: flat(sum)), isNested: false))
-            #expect(
-                try pages(.states, select: select, isNested: isNested)
-                    == pages(.states, select: flat(select), isNested: false))
-        }
-        #expect(try pages(.aggregate(sum: "m"), isNested: true) == pages(.aggregate(sum: "m"), isNested: false))
     }
 
     @Test(arguments: seeds, [false, true])

@@ -112,7 +112,7 @@ private final class Connection: RequestSender {
     private func expectOnlySelectionByID<M: Member>(_: M.Type) async throws {
         let members = members(M.self)
         await expectRejection { try await members.prepareErasure { $0.isInactive } }
-        for condition in ["loans = 1", "loans = 99", #""loans" = 1"#] {
+        for condition in ["loans = 1", "loans = 99", "state->>'loans' = 1"] {
             await expectRejection { try await members.prepareErasure(matching: EntityExpression(sql: condition)) }
         }
         await expectRejection { try await members.prepareErasure(matching: "loans = \(1)") }

@@ -207,8 +207,10 @@ private struct ConditionMaker {
             try maker.order("state->>'$.terms.fee'") { $0.terms?.fee }
             try maker.order("json_extract(history, '$[0].until')") { $0.history.first?.until }
             try maker.order("deposit->>'before'") { $0.deposit?.before }
-            try maker.order("deposit->>'count'") { $0.deposit?.count }
-            try maker.order("area->>'square'") { $0.area.side * $0.area.side }
+            try maker.order("deposit->>'count'", mayBeRejected: true) { $0.deposit?.count }
+            try maker.order("area.side") { $0.area.side }
+            try maker.order("round(price * 100)") { Int("\($0.price * 100)") }
+            try maker.order("size(rates) + json_array_length(labels)") { $0.rates.count + $0.labels.count }
             try maker.order("period", mayBeRejected: true) { $0.period }
             try maker.order("terms->>'notice'", mayBeRejected: true) { $0.terms?.notice }
             try maker.order("stay", mayBeRejected: true) { $0.stay }
@@ -243,6 +245,10 @@ private struct ConditionMaker {
             maker.subtract("(SELECT value->>'until' FROM json_each(history))", "stay->>'start'") {
                 ($0.history.first?.until, $0.stay?.start)
             }
+            try maker.order("area->>'square'", mayBeRejected: true) { $0.area.side * $0.area.side }
+            maker.addCertain("\("b") IN labels", "in a set") { $0.labels.contains("b") }
+            maker.addCertain("discount IN offers", "in an array") { $0.discount.map($0.offers.contains) ?? false }
+            maker.addCertain("25 IN (SELECT value FROM json_each(rates))", "in a dictionary") { $0.rates["eur"] == 25 }
             maker.contain("count") { $0.count }
             for range in [2...3, 0...6] {
                 maker.addCertain("count IN \(range)", "count IN \(range)") { range ~= $0.count }
@@ -259,34 +265,27 @@ private struct ConditionMaker {
         }
     }
 
-    @Test func `an unclear condition is rejected with advice`() async throws {
+    @Test func `an unclear condition is rejected with advice, in a list, an aggregate and an erasure`() async throws {
         try await store { (stored) async throws in
             let (ids, field) = (["r1", "r2"], "name")
             let cases: [(EntityExpression, String)] = [
-                ("status != 'payed'", "'open', 'paid'"), ("status != 1", "'open', 'paid'"), ("level != 2", "1, 10"),
-                ("terms->>'status' NOT IN ('open', 'Paid')", "'open', 'paid'"), ("size != 1", "'S', 'L'"),
-                ("CASE status WHEN 'payed' THEN 0 ELSE 1 END", "'open', 'paid'"),
-                ("'payed' NOT IN (SELECT value->>'status' FROM json_each(history))", "'open', 'paid'"),
+                ("status != 'payed'", "'open', 'paid'"), ("status != \("payed")", "'open', 'paid'"),
+                ("status != 1", "'open', 'paid'"), ("level != 2", "1, 10"), ("size != 1", "'S', 'L'"),
+                ("terms->>'status' NOT IN ('open', 'Paid')", "'open', 'paid'"), ("stage != \("None")", "'draft'"),
                 ("state->>'$.terms.fees' IS NULL", "notice, fee"), ("state->>'$.trms.fee' > 1", "“trms”"),
-                ("stage->'lsted' IS NULL", "draft, listed"), ("history->>'fee' IS NULL", "json_each"),
-                ("NOT EXISTS (SELECT 1 FROM json_each(history) WHERE value->>'fees' > 1)", "notice, fee"),
-                ("state->>'prize' > 1", "“prize”"), ("period > \(Duration.seconds(5))", "1e18"),
-                ("deposit->>'after' > 50", "CAST"), ("deposit->>'stage' != 'listed'", "is not known"),
-                ("date(due) > '01/02/2027'", "is a date"), ("id NOT IN (\(#"["r1"]"#))", "array"),
-                ("count * \("0,5") < 1", "not a number"), ("count < abs(\(""))", "not a number"),
-                ("id != \(ids)", "after IN"), ("name != \(ids)", "after IN"), ("id NOT IN (\(ids), 'r3')", "after IN"),
-                ("id NOT IN \([ids])", "after IN"), ("id NOT LIKE \(ids)", "after IN"),
-                ("lower(name) != ifnull(\(ids), '')", "after IN"),
-                ("\(field) != \("Ann")", "“name”"), ("due < \("30d")", "is a date"), ("due < \("90")", "is a date"),
-                ("date(due) < \("3600s")", "is a date"), ("due < 'x'", "is a date"),
-                ("risk < \(Rental.Risk.high)", "WHEN 'high' THEN 2"), ("urgency > 1", "WHEN 3 THEN 0"),
-                ("risk < 'hihg'", "CASE"), ("risk BETWEEN 'a' AND 'low'", "CASE"),
-                (#"state->'risk' < '"low"'"#, "CASE"),
-                ("unixepoch() - due > 60", "unixepoch(due)"), ("due + \(0) < unixepoch()", "unixepoch(due)"),
-                ("due - paidAt > 60", "unixepoch(due)"), ("count IN \(2...)", "BETWEEN"),
-                ("terms->>'notice' + period > 1", "neither a number"), ("status * 2 = 0", "neither a number"),
-                ("terms->>'zip' != 10115", "is a string"), ("terms->>'zip' IN \([10115])", "is a string"),
-                ("ifnull(level, count) < \("5")", "is a number"), ("state->>'$.byStatus.paid' IS NULL", "an array"),
+                ("stage->'lsted' IS NULL", "draft, listed"), ("history->>'fee' IS NULL", "an array"),
+                ("state->>'paidOn' IS NULL", "“paidOn”"), ("period > \(Duration.seconds(5))", "no order"),
+                ("deposit->>'after' > 50", "filter"), ("area->>'square' IS NULL", "filter"),
+                ("date(due) > '01/02/2027'", "date that exists"), ("due < \("30d")", "date that exists"),
+                ("due > \("")", "date that exists"), ("date(due) NOT IN \(["2026-11-31"])", "date that exists"),
+                ("id NOT IN \("r1,r2")", "not an array"), ("NOT (id IN (\("r1,r2")))", "not an array"),
+                ("count * \("0,5") < 1", "a number is needed"), ("id != \(ids)", "after IN"),
+                ("id NOT IN (\(ids), 'r3')", "after IN"), ("id NOT IN \([ids])", "after IN"),
+                ("id NOT LIKE \(ids)", "a string is needed"), ("\(field) != \("Ann")", "sql: name"),
+                ("risk < \(Rental.Risk.high)", "its own order"), ("urgency > 1", "its own order"),
+                ("due - paidAt > 60", "unixepoch(…)"), ("count IN \(2...)", "BETWEEN"), ("5 IN guests", "BETWEEN"),
+                ("terms->>'zip' != 10115", "is a string"), ("state->>'$.byStatus.paid' IS NULL", "an array"),
+                ("count = 0 OR 1", "IN (0, 1)"),
             ]
             for (condition, advice) in cases {
                 await stored.expectRejection(saying: advice) { try await stored.list(condition) }
@@ -295,114 +294,12 @@ private struct ConditionMaker {
                     try await stored.rentals.prepareErasure(matching: condition)
                 }
             }
-            for field in ["risk", "terms->>'risk'", "ifnull(terms->>'risk', 'a')"] {
-                await stored.expectRejection(saying: "CASE") {
+            for field in ["risk", "terms->>'risk'", "ifnull(terms->>'risk', 'low')", "load"] {
+                await stored.expectRejection(saying: "its own order") {
                     try await stored.rentals.list(orderBy: "\(sql: field)", limit: 1)
                 }
-                await stored.expectRejection(saying: "CASE") {
+                await stored.expectRejection(saying: "its own order") {
                     try await stored.rentals.maximum(of: "\(sql: field)", as: String.self)
-                }
-            }
-            let seconds = "(period->>0) * 18.446744073709552 + (period->>1) / 1e18"
-            await stored.expectRejection(saying: seconds) { try await stored.list("period > '[0,0]'") }
-            await stored.expectRejection(saying: "1e18") { try await stored.rentals.list(orderBy: "period", limit: 1) }
-            #expect(try await stored.list("\(sql: seconds) > 9.5") == stored.ids { $0.period > .seconds(9.5) })
-        }
-    }
-
-    @Test(arguments: ["r1,r2", "r1\nr2", "'r1'", "[r1]"])
-    func `a string that may be a joined list is rejected only where it would erase too much`(text: String) async throws
-    {
-        try await store { (stored) async throws in
-            for condition in ["id NOT IN \(text)", "NOT (id IN (\(text)))"] as [EntityExpression] {
-                #expect(try await stored.list(condition) == stored.ids { _ in true })
-                await stored.expectRejection(saying: "array") {
-                    try await stored.rentals.prepareErasure(matching: condition)
-                }
-            }
-            #expect(
-                try await stored.rentals.prepareErasure(matching: "id NOT LIKE 'x%' AND name IN \(text)").count == 0)
-            #expect(try await stored.rentals.prepareErasure(matching: "id NOT IN \([text])").count > 0)
-        }
-    }
-
-    @Test func `a condition with one right result keeps it`() async throws {
-        try await store { (stored) async throws in
-            let (ids, none) = (["r1", "r2"], Rental.Level?.none)
-            let isListed: (Rental) -> Bool = { $0.name == "Ann Lee" }
-            let isOf2026: (Rental) -> Bool = { $0.due.timeIntervalSince1970 < 1_798_761_600 }
-            let cases: [(EntityExpression, (Rental) -> Bool)] = [
-                ("name IN \("Ann Lee")", isListed), ("name IN (\("x,y"), \("Ann Lee"))", isListed),
-                ("name IN \(["a,b"])", { $0.name == "a,b" }), ("count * \(" 0.5") > 4.6", { $0.count == 10 }),
-                ("\("") = '' OR count * \("") > 1", { _ in true }), ("rates->>\("x") * 2 IS NULL", { _ in true }),
-                ("status = \("lost")", { _ in false }), ("status IN \(["paid", "lost"])", { $0.status == .paid }),
-                ("status IN (\(["paid", "lost"]))", { $0.status == .paid }), ("level IS \(none)", { $0.level == nil }),
-                ("ifnull(level, 0) = 0", { $0.level == nil }), ("'all' IN ('all', status)", { _ in true }),
-                ("'Ann Lee' IN (name, status)", isListed), ("status = 'PAID' COLLATE NOCASE", { $0.status == .paid }),
-                (#"state->'status' = '"paid"'"#, { $0.status == .paid }),
-                ("stage != 'listed'", { $0.stage != .listed }),
-                ("\(ids) IS NULL OR name IN (SELECT value FROM json_each(\(["Ann Lee"])))", isListed),
-                ("json_array(name) = \(["Ann Lee"])", isListed), ("name = \(["Ann Lee"])->>0", isListed),
-                ("datetime(due) >= '2027-01-01 06'", { $0.due.timeIntervalSince1970 >= 1_798_783_200 }),
-                ("date(due) <= '2026-12-32'", { $0.due.timeIntervalSince1970 < 1_798_761_600 }),
-                ("date(due) || ':' >= date(due)", { _ in true }), ("'all' IN ('all', date(due))", { _ in true }),
-                ("due > '2026' AND due >= '2026-12' AND due < '2027-13' AND due < '2027~'", { _ in true }),
-                ("due > '0'", { _ in true }), ("date(due) <= \("9999-99-99")", { _ in true }),
-                ("date(due) < \("2027-13-01")", { _ in true }), ("ifnull(state->>'tip', 0) = 0", { _ in true }),
-                ("coalesce(terms->>'tip', count) = 9", { $0.count == 9 }), ("+paidAt IS NULL", { $0.paidAt == nil }),
-                ("paidAt AND count = 9", { $0.paidAt != nil && $0.count == 9 }), ("name + 0 = 9", { $0.name == "9" }),
-                ("terms->>'risk' > ''", { $0.terms != nil }), ("floor * 2 = 20", { $0.floor == .tenth }),
-                ("guests->>1 = 2", { $0.guests.upperBound == 2 }), ("guests IN \([1...2])", { $0.guests == 1...2 }),
-                ("CASE risk WHEN 'low' THEN 0 WHEN 'medium' THEN 1 ELSE 2 END < 2", { $0.risk < .high }),
-                ("terms->>'zip' IN (10115, '10115')", { $0.terms != nil }), ("byYear->>'$.2026' = 3", { _ in true }),
-                ("byStatus->>1 = 3", { _ in true }), ("ifnull(level, '') = ''", { $0.level == nil }),
-                ("\("") = '' OR status != \("")", { _ in true }), ("price IS DISTINCT FROM 25", { $0.price != 25 }),
-                ("price IS NOT NULL AND Price > 50", { $0.price > 50 }), ("+price > 50", { $0.price > 50 }),
-                ("25 IN (SELECT DISTINCT value FROM json_each(rates))", { $0.rates["eur"] == 25 }),
-                ("due + 0 = 2026", isOf2026), ("1 * date(due) = 2026", isOf2026), ("2030 - due = 4", isOf2026),
-                ("strftime('%Y', '2030-01-01') - due = 4", isOf2026), ("urgency > 0", { $0.urgency != nil }),
-                ("priority <= 'high'", { $0.priority <= .high }),
-                ("priority > \(Rental.Priority.critical)", { $0.priority > .critical }),
-            ]
-            for (index, (expression, holds)) in cases.enumerated() {
-                await stored.check(Condition(expression: expression, text: "case \(index)", holds: holds))
-            }
-        }
-    }
-
-    @Test func `the names of cases sort alphabetically, even in an enum with its own order`() async throws {
-        try await store { (stored) async throws in
-            let sorted = try await stored.rentals.list(orderBy: "load", limit: 1_000)
-            let names = sorted.compactMap { $0.state.map { "\($0.load)".prefix(4) } }
-            #expect(names == names.sorted() && Set(names).count == 3)
-        }
-    }
-
-    @Test(arguments: ["value", "(value) ASC NULLS LAST", "ifnull(value, 0)", "key IS NULL DESC, j.value"])
-    func `a subquery sorts decimals by their values`(order: String) async throws {
-        try await store { (stored) async throws in
-            let lowest = "(SELECT value FROM json_each(offers) AS j ORDER BY \(order) LIMIT 1)"
-            let expected = stored.ids { $0.offers.min() == $0.price }
-            #expect(try await stored.list("\(sql: lowest) = price") == expected && !expected.isEmpty)
-            let compound = "NOT EXISTS (SELECT value FROM json_each(offers) UNION SELECT 1 ORDER BY value)"
-            #expect(try await stored.list("\(sql: compound)").isEmpty)
-        }
-    }
-
-    @Test func `only an erasure rejects an unknown name that a list may be asked for`() async throws {
-        try await store { (stored) async throws in
-            let cases: [(EntityExpression, String)] = [
-                ("status != \("payed")", "'open', 'paid'"), ("NOT status IN \(["open", "payed"]) OR 1 = 1", "'paid'"),
-                ("state->>'paidOn' IS NULL", "“paidOn”"), ("status != \("")", "'open', 'paid'"),
-                ("status != 'None'", "'open', 'paid'"), ("stage != \("None")", "'draft'"), ("due > \("")", "is a date"),
-                ("date(due) >= \("")", "is a date"), ("date(due) = \("bob") OR id != \("bob")", "is a date"),
-                ("date(due) NOT IN \(["2026-11-31"])", "is a date"), ("instr(\(["x"]), id) = 0", "after IN"),
-                ("id NOT IN (SELECT value FROM json_each(lower(\(["X"]))))", "after IN"),
-            ]
-            for (condition, advice) in cases {
-                #expect(try await stored.list(condition).count == stored.states.count)
-                await stored.expectRejection(saying: advice) {
-                    try await stored.rentals.prepareErasure(matching: condition)
                 }
             }
         }
@@ -430,33 +327,7 @@ private struct ConditionMaker {
             try await check("period") { $0.period }
             try await check("date(due)") { Self.rounded($0.due, to: 86_400) }
             #expect(try await rentals.maximum(of: "price", as: Decimal.self) == states.map(\.price).max())
-            #expect(try await rentals.maximum(of: "max(date(due), '2027-02-01')", as: String.self) == "2027-02-01")
-        }
-    }
-
-    @Test func `a collation that sorting and grouping would ignore is rejected`() async throws {
-        try await store { (stored) async throws in
-            let rentals = stored.rentals
-            for value in ["name COLLATE NOCASE", "ifnull(name COLLATE RTRIM, '') || ' '", "upper(id COLLATE NOCASE)"] {
-                await stored.expectRejection(saying: "lower(") {
-                    try await rentals.list(orderBy: "\(sql: value)", limit: 1)
-                }
-                await stored.expectRejection(saying: "lower(") {
-                    try await rentals.groups(by: "\(sql: value)", as: String.self)
-                }
-                await stored.expectRejection(saying: "lower(") {
-                    try await rentals.maximum(of: "\(sql: value)", as: String.self)
-                }
-            }
-            for (value, plain) in [
-                ("name COLLATE BINARY", "name"), ("count COLLATE NOCASE", "count"),
-                ("lower(name) COLLATE NOCASE", "lower(name)"), ("id COLLATE NOCASE", "id"),
-                ("name COLLATE RTRIM", "name"),
-                ("iif(name = 'ann lee' COLLATE NOCASE, 'a', 'b')", "name != 'Ann Lee'"),
-            ] {
-                let expected = try await rentals.list(orderBy: "\(sql: plain)", limit: 20).map(\.id)
-                #expect(try await rentals.list(orderBy: "\(sql: value)", limit: 20).map(\.id) == expected, "\(value)")
-            }
+            #expect(try await rentals.maximum(of: "date(due)", as: String.self) == "2027-01-02")
         }
     }
 }

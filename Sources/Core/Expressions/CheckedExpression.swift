@@ -1,84 +1,103 @@
 package import HoldfastJSON
 package import HoldfastProtocol
 
-/// A caller's SQLite expression, checked and rewritten for a kind's types. This is the only entry to the checker.
+/// A caller's expression, checked against a kind's types and translated into SQL.
 ///
-/// Where the schema gives an operand's type, an operation means what it means in Swift, or is rejected. Everything else
-/// means what it means in SQLite, including functions, `LIKE`, the conversion `x + 0`, the alphabetical order of an
-/// enum's names, and the precision of arithmetic. An erasure also rejects a value that matches nothing, if that could
-/// select more. **These rules are frozen.** Add no guess at what an author meant, because each one also rejects
-/// conditions that are right. For more, a Swift program selects with a closure. `ExpressionsTests` records the verdicts.
+/// An expression is accepted only if its grammar and its types give it one meaning, which is that of the same comparison
+/// in Swift, with SQL's rules for null. No rule is about a particular mistake, and lists, aggregates and erasures have
+/// the same rules. `ExpressionsTests` records the verdicts.
+///
+/// The SQL reads the columns `id`, `tag`, `revision` and `state`, and those of `integerFields`.
 package struct CheckedExpression: Sendable {
-    package enum Mistake: Error {
-        case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn, castToDate
-        /// A name or an operation that the types do not allow. The reason says what to write instead.
-        case mismatch(reason: String)
-        /// A field that is neither declared nor in the state.
-        case noMember(String, among: [String])
-        /// A string that is also the name of a column or a field.
-        case textOrMember(String)
-        /// A number is compared with a string, or a string with a number.
-        case otherType(String, isNumber: Bool)
-        /// With `isObject`, an object is taken for an array. Otherwise one of them is taken for a number.
-        case collection(String, isObject: Bool)
-    }
-
     /// What the expression's value is needed for.
     package enum Use: Sendable {
-        /// A condition, a term of a sum, or the key of a group.
-        case value
-        /// The values of different entities are compared. If `order` is set, `sql` gives their sort keys.
+        case condition
+        /// A term of a sum.
+        case summed
+        /// The key of a group.
+        case grouped
+        /// The values of different entities are compared. If `order` is set, the SQL gives their sort keys.
         case sorted
-        /// A list's `select`.
+        /// A list's `select`. The SQL gives JSON.
         case shown
-        /// The condition of an erasure.
-        case erasure
-
-        /// The strings that test for a missing value, as in `stage != ''`. An unset variable gives the same strings, and
-        /// would select everything. So an erasure has them only as literals, beside a value that can be missing.
-        func missingValues(among sides: [ExpressionTree], canBeMissing: Bool, isOrder: Bool) -> [String] {
-            let bound = sides.compactMap(\.token).filter(\.isBound).map(\.text)
-            let strings = isOrder ? [""] : ["", "null", "NULL", "none", "None"]
-            return strings.filter { self != .erasure || (canBeMissing && !bound.contains($0)) }
-        }
     }
 
-    /// What the text shows without a schema. `checkNames` checks the rest against a state.
-    package let text: ExpressionText
-    /// The fields that the kind's states can have; nil if they are unknown.
-    let members: [String]?
-    /// If it is set, the expression must not be evaluated.
-    package private(set) var mistake: Mistake?
-    /// What SQLite evaluates. If it differs from `text.sql`, it may call a `TypedFunction`.
-    package private(set) var sql: String
+    package let use: Use
+    package private(set) var sql = ""
     /// The type of the expression's value, if its strings do not sort like it.
     package private(set) var order: ValueOrder?
-    /// The state's own fields that are compared by sort keys, whatever their JSON looks like.
-    private(set) var convertedFields: Set<String> = []
+    package private(set) var readsState = false
+    package private(set) var readsOnlyID = true
+    /// The names of top-level fields, by the columns that should have their values if those are plain integers.
+    package private(set) var integerFields: [String: String] = [:]
+    /// Set if the expression is only one of those fields.
+    package private(set) var plainField: String?
 
-    /// - Parameter schema: of the kind's state. Without one, only the results of `date()` and `datetime()` have a type.
-    package init(
-        _ expression: String, members: [String]? = nil, schema: JSONValue? = nil, for use: Use = .value,
-        isCondition: Bool = false
-    ) {
-        // The built-in kinds have no schema, but an erasure must still have every path checked.
-        let names = members.map { JSONValue.object(["$names": .array($0.map(JSONValue.string))]) }
-        let schema = use == .erasure ? schema ?? names : schema
-        let state = StateField(schema ?? [:])
-        self.members = members ?? state.names
-        text = ExpressionText(expression, members: self.members, isCondition: isCondition)
-        sql = text.sql
-        mistake = text.mistake
-        guard mistake == nil, sql.utf8.count <= EntitySelection.conditionBytesMax else { return }
-        var rewriter = Rewriter(bytes: Array(sql.utf8), fieldNames: state.properties.map(\.name), use: use)
-        let tokens = ExpressionToken.all(in: rewriter.bytes)
-        guard schema != nil || tokens.contains(where: { $0.isBound || $0.syntax.hasPrefix("date") }) else { return }
-        let (tree, scope) = (ExpressionTree(tokens.map(\.markingClause)), FieldScope(state: state))
-        order = scope.order(of: tree)
-        let conversion = use == .sorted ? rewriter.conversion(comparing: [tree], isOrder: true, in: scope) : nil
-        rewriter.visit(tree, as: conversion?.order == nil ? nil : conversion, in: scope)
-        mistake = rewriter.mistake ?? ExpressionCheck.firstMistake(in: tree, of: rewriter.bytes, for: use, in: scope)
-        convertedFields = Set(state.properties.filter { $0.field.type?.order != nil }.map(\.name))
-        sql = rewriter.result
+    /// - Parameter schema: of the kind's state. Without one, the state's fields can only be shown.
+    package init(_ text: String, schema: JSONValue?, for use: Use) throws(ExpressionMistake) {
+        self.use = use
+        var checker = ExpressionChecker(state: ValueType(schema: schema ?? [:]))
+        let words = text.split(separator: ",", omittingEmptySubsequences: false).map {
+            $0.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        }
+        let areNames =
+            text.utf8.count <= EntitySelection.conditionBytesMax
+            && words.allSatisfy { $0.isExpressionName && $0.first?.isNumber == false }
+        if use == .shown, areNames {
+            var members: [String] = []
+            for name in words {
+                let value = try checker.anyValue(try tree(named: name, in: checker.state))
+                members += [name.sqlLiteral, value.path.map { "state->\($0.sqlLiteral)" } ?? value.sql]
+            }
+            sql = "json_object(\(members.joined(separator: ", ")))"
+        } else {
+            let isName = use != .condition && areNames && words.count == 1
+            try translate(isName ? try tree(named: words[0], in: checker.state) : try parse(text), by: &checker)
+        }
+        integerFields = checker.integerFields
+    }
+
+    private mutating func parse(_ text: String) throws(ExpressionMistake) -> ExpressionTree {
+        let tree = try ExpressionTree(parsing: text)
+        readsState = readsState || tree.readsState
+        readsOnlyID = readsOnlyID && tree.readsOnlyID
+        return tree
+    }
+
+    /// A name that stands alone is a field, even if it is also a keyword. A `select` prefers a field to `id` and
+    /// `revision` too, as it shows states.
+    private mutating func tree(named name: String, in state: ValueType) throws(ExpressionMistake) -> ExpressionTree {
+        let isField = state.properties.contains { $0.key == name }
+        let isColumn = name == "tag" || (["id", "revision"].contains(name) && !(isField && use == .shown))
+        return try parse(isColumn ? name : "state.\(name)")
+    }
+
+    private mutating func translate(_ tree: ExpressionTree, by checker: inout ExpressionChecker)
+        throws(ExpressionMistake)
+    {
+        guard use != .condition else {
+            sql = try checker.test(tree)
+            return
+        }
+        try checker.requireEntity(in: tree)
+        let value = use == .shown ? try checker.anyValue(tree) : try checker.value(tree)
+        sql = value.sql
+        switch use {
+        case .condition: break
+        case .summed: sql = try value.sql(as: .integer)
+        case .grouped: order = value.type.order
+        case .sorted:
+            try value.requireOrder(toSort: true)
+            order = value.type.order
+            if let order { sql = (order == .decimal ? TypedFunction.decimalKey : .dateKey).call(sql) }
+        case .shown:
+            // As in SQLite, only `->>` gives an object as a string.
+            if case .part(_, let access, _) = tree.form, access != .value, let path = value.path {
+                sql = "state->\(path.sqlLiteral)"
+            }
+            sql = "json_quote(\(sql))"
+            return
+        }
+        if value.path != nil { plainField = checker.integerFields.values.first }
     }
 }

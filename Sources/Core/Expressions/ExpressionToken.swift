@@ -1,66 +1,47 @@
-/// A name, constant or operator of an SQLite expression.
-struct ExpressionToken: Equatable {
-    enum Form { case name, keyword, number, text, doubleQuoted, symbol }
+internal import HoldfastProtocol
 
-    var form: Form
-    /// Without its quotes.
-    var text: String
-    var range: Range<Int>
-    /// Whether it is the value of a parameter, which cannot have been meant as a name.
-    var isBound = false
-    /// Whether it is a parameter's array, written as a string of JSON.
-    var isArray = false
-    /// Whether it follows `joinedMark`.
-    var mayBeJoined = false
-
-    /// An empty comment before the value of a parameter. SQLite ignores it.
-    static let boundMark = "/**/"
-    /// Comes directly before the string of an array.
-    static let arrayMark = "/*[]*/"
-    /// Comes directly before `boundMark`; see `ExpressionText.mayExcludeJoinedList`.
-    static let joinedMark = "/*,*/"
-
-    /// An operator, keyword or function, in small letters; empty for other tokens.
-    var syntax: String { form == .keyword || form == .symbol ? text.lowercased() : "" }
-    var isText: Bool { form == .text || form == .doubleQuoted }
-
-    /// Makes the tree split a subquery at each clause as it does at `WHERE`, so that no operand includes the next clause.
-    var markingClause: ExpressionToken {
-        let clauses = ["order", "group", "having", "limit", "union", "intersect", "except", "join", "on"]
-        let isClause = range.count == text.utf8.count && clauses.contains(text.lowercased())
-        return isClause ? ExpressionToken(form: .keyword, text: "where", range: range) : self
+/// A name, constant or operator of an expression.
+struct ExpressionToken {
+    enum Form: Equatable {
+        case word(String), symbol(String), parameter(String)
+        case constant(ExpressionTree.Constant)
     }
 
-    private static let longSymbols = ["->>", "->", "<=", ">=", "<>", "!=", "==", "||", "<<", ">>"]
-    private static let keywords: Set<String> = [
-        "and", "or", "not", "is", "isnull", "notnull", "null", "true", "false", "in", "like", "glob", "escape",
-        "between", "distinct", "case", "when", "then", "else", "end", "as", "collate", "select", "from", "where",
-    ]
+    var form: Form
+    var range: Range<Int>
 
-    /// Without spaces and comments.
-    static func all(in bytes: [UInt8]) -> [ExpressionToken] {
+    /// A comment directly before a string says that the string is a parameter's array or object.
+    static let (arrayMark, objectMark) = ("/*[]*/", "/*{}*/")
+
+    /// A word in lower case, or a symbol; empty for other tokens.
+    var syntax: String {
+        switch form {
+        case .word(let text): text.lowercased()
+        case .symbol(let text): text
+        case .parameter, .constant: ""
+        }
+    }
+
+    private static let longSymbols = ["->>", "->", "<=", ">=", "<>", "!=", "==", "||", "--"]
+
+    /// The tokens of an expression, without spaces and comments.
+    static func all(in bytes: [UInt8]) throws(ExpressionMistake) -> [ExpressionToken] {
+        guard !bytes.contains(0) else { throw ExpressionMistake("it has a zero byte in it") }
         var tokens: [ExpressionToken] = []
         var rest = bytes[...]
         while let byte = rest.first {
-            if rest.starts(with: "--".utf8) {
-                rest = rest.drop { $0 != UInt8(ascii: "\n") }
-            } else if rest.starts(with: "/*".utf8) {
-                rest = rest[(rest.dropFirst(2).firstRange(of: "*/".utf8)?.upperBound ?? rest.endIndex)...]
+            if rest.starts(with: "/*".utf8), let end = rest.dropFirst(2).firstRange(of: "*/".utf8) {
+                rest = rest[end.upperBound...]
             } else if byte <= UInt8(ascii: " ") {
                 rest = rest.dropFirst()
             } else {
-                // SQLite refuses a quote that is not closed.
-                guard var token = first(in: rest) else { break }
-                let gap = bytes[(tokens.last?.range.upperBound ?? 0)..<rest.startIndex]
-                token.isArray = gap.reversed().starts(with: arrayMark.utf8.reversed())
-                token.mayBeJoined = gap.reversed().starts(with: (joinedMark + boundMark).utf8.reversed())
-                // A value such as a list has several tokens. It has no spaces between them, and one after the last.
-                token.isBound =
-                    token.isArray || gap.reversed().starts(with: boundMark.utf8.reversed())
-                    || (gap.isEmpty && tokens.last?.isBound == true)
-                // The names of functions, types and collations are no columns.
-                if token.syntax == "(", tokens.last?.form == .name { tokens[tokens.count - 1].form = .keyword }
-                if ["as", "collate"].contains(tokens.last?.syntax) { token.form = .keyword }
+                var token = try first(in: rest)
+                let mark = bytes[..<rest.startIndex].suffix(arrayMark.utf8.count)
+                if case .constant(.text(let text)) = token.form,
+                    mark.elementsEqual(arrayMark.utf8) || mark.elementsEqual(objectMark.utf8)
+                {
+                    token.form = .constant(.json(text))
+                }
                 tokens.append(token)
                 rest = rest[token.range.upperBound...]
             }
@@ -68,40 +49,72 @@ struct ExpressionToken: Equatable {
         return tokens
     }
 
-    private static func first(in rest: ArraySlice<UInt8>) -> ExpressionToken? {
-        func token(_ form: Form, _ bytes: ArraySlice<UInt8>) -> ExpressionToken {
-            ExpressionToken(form: form, text: String(decoding: bytes, as: UTF8.self), range: bytes.indices)
+    private static func first(in rest: ArraySlice<UInt8>) throws(ExpressionMistake) -> ExpressionToken {
+        func token(_ bytes: ArraySlice<UInt8>, _ form: (String) -> Form) -> ExpressionToken {
+            ExpressionToken(form: form(String(decoding: bytes, as: UTF8.self)), range: bytes.indices)
         }
         switch Unicode.Scalar(rest[rest.startIndex]) {
-        case "'": return quoted(.text, in: rest, until: "'")
-        case "\"": return quoted(.doubleQuoted, in: rest, until: "\"")
-        case "`": return quoted(.name, in: rest, until: "`")
-        case "[": return quoted(.name, in: rest, until: "]")
-        case "0"..."9": return token(.number, rest.prefix { isInWord($0) || $0 == UInt8(ascii: ".") })
-        case _ where isInWord(rest[rest.startIndex]):
-            let word = token(.name, rest.prefix(while: isInWord))
-            return keywords.contains(word.text.lowercased()) ? token(.keyword, rest[word.range]) : word
-        default: return token(.symbol, rest.prefix(longSymbols.first { rest.starts(with: $0.utf8) }?.utf8.count ?? 1))
+        case "'": return try string(in: rest)
+        case "\"", "`":
+            throw ExpressionMistake(
+                "these quotes could mean a string or a name. Write a string in single quotes, and a name without quotes"
+            )
+        case "0"..."9": return try number(in: rest)
+        case ":" where rest.dropFirst().first.map(isInWord) == true:
+            let name = rest.dropFirst().prefix(while: isInWord)
+            return token(rest.prefix(name.count + 1)) { _ in .parameter(String(decoding: name, as: UTF8.self)) }
+        case _ where isInWord(rest[rest.startIndex]): return token(rest.prefix(while: isInWord), Form.word)
+        default: return token(rest.prefix(longSymbols.first { rest.starts(with: $0.utf8) }?.count ?? 1), Form.symbol)
         }
     }
 
     private static func isInWord(_ byte: UInt8) -> Bool {
         switch Unicode.Scalar(byte) {
-        case "a"..."z", "A"..."Z", "0"..."9", "_", "$": true
+        case "a"..."z", "A"..."Z", "0"..."9", "_": true
         default: byte >= 0x80
         }
     }
 
-    private static func quoted(_ form: Form, in rest: ArraySlice<UInt8>, until quote: Unicode.Scalar) -> Self? {
-        var start = rest.startIndex + 1
-        while let end = rest[start...].firstIndex(of: UInt8(ascii: quote)) {
-            start = end + 2
-            // A doubled quote stands for itself.
-            if rest[(end + 1)...].first == rest[end] { continue }
-            let text = String(decoding: rest[(rest.startIndex + 1)..<end], as: UTF8.self)
-            let isColumn = form == .doubleQuoted && ExpressionText.columns.contains(text.lowercased())
-            return ExpressionToken(form: isColumn ? .name : form, text: text, range: rest.startIndex..<end + 1)
+    /// As in JSON, a number has no leading zero. So `2026-12-01` without its quotes is not read as a subtraction.
+    private static func number(in rest: ArraySlice<UInt8>) throws(ExpressionMistake) -> ExpressionToken {
+        let indices = rest.indices.prefix { index in
+            isInWord(rest[index]) || rest[index] == UInt8(ascii: ".")
+                || ("+-".utf8.contains(rest[index]) && "eE".utf8.contains(rest[index - 1]))
         }
-        return nil
+        let text = String(decoding: rest[indices], as: UTF8.self)
+        let hasLeadingZero = text.hasPrefix("0") && text.dropFirst().first?.isNumber == true
+        guard DecimalDigits(text) != nil, Double(text)?.isFinite == true, !hasLeadingZero else {
+            throw ExpressionMistake("“\(text)” is not a number. Write a string or a date in single quotes")
+        }
+        return ExpressionToken(form: .constant(.number(text)), range: indices)
+    }
+
+    private static func string(in rest: ArraySlice<UInt8>) throws(ExpressionMistake) -> ExpressionToken {
+        let quote = UInt8(ascii: "'")
+        var content: [UInt8] = []
+        var start = rest.startIndex + 1
+        while let end = rest[start...].firstIndex(of: quote) {
+            content += rest[start..<end]
+            guard rest[(end + 1)...].first == quote else {
+                let text = String(decoding: content, as: UTF8.self)
+                return ExpressionToken(form: .constant(.text(text)), range: rest.startIndex..<end + 1)
+            }
+            // A doubled quote stands for itself.
+            content.append(quote)
+            start = end + 2
+        }
+        throw ExpressionMistake("a string has no closing quote. Inside a string, write '' for a quote")
+    }
+}
+
+extension String {
+    /// Whether it can be the name of a field or a parameter.
+    package var isExpressionName: Bool { !isEmpty && allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" } }
+
+    /// In single quotes. It doubles bytes, because a `Character` may join a quote with a combining mark.
+    var sqlLiteral: String {
+        let quote = UInt8(ascii: "'")
+        return String(
+            decoding: [quote] + utf8.flatMap { $0 == quote ? [quote, quote] : [$0] } + [quote], as: UTF8.self)
     }
 }

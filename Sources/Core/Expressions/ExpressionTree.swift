@@ -1,132 +1,104 @@
-/// An SQLite expression, split at its operators. It takes any tokens, as SQLite reports errors of syntax.
-/// - SeeAlso: https://www.sqlite.org/lang_expr.html#operators_and_parse_affecting_attributes
-struct ExpressionTree {
-    /// From the weakest operators to the strongest.
-    enum Level: Comparable { case list, or, and, not, comparison, arithmetic, concatenation, operand }
+/// An expression as it was written. `ExpressionParser` has its grammar, and `ExpressionChecker` its types.
+package struct ExpressionTree {
+    enum Constant: Equatable {
+        case null
+        case boolean(Bool)
+        /// With all its digits, which a decimal needs.
+        case number(String)
+        case text(String)
+        /// A parameter's array or object.
+        case json(String)
+    }
 
-    /// What an expression gives, as far as its text tells.
-    enum ValueType: Equatable {
-        case number, text, unknown
-        /// The result of `->`, which is a text even for a number.
+    // The raw values are SQL.
+    enum Connective: String { case and = "AND", or = "OR" }
+    enum Operation: String { case add = "+", subtract = "-", multiply = "*", divide = "/", modulo = "%", join = "||" }
+    enum Relation: String { case equal = "=", unequal = "!=", less = "<", atMost = "<=", more = ">", atLeast = ">=" }
+    enum Wildcards: String { case glob = "GLOB", like = "LIKE" }
+    enum StoredType: String { case integer = "INTEGER", real = "REAL", text = "TEXT" }
+
+    enum Function: String, CaseIterable {
+        case length, substr, instr, lower, upper, tag, abs, round, date, datetime, unixepoch, size, ifnull, coalesce
+        case iif
+        case arrayLength = "json_array_length"
+        case extract = "json_extract"
+    }
+
+    /// How a part of a value is read.
+    enum Access {
+        /// `hall.city`
+        case dot
+        /// `hall->>'city'`
+        case value
+        /// `hall->'city'`, which gives JSON in SQLite, so that a string keeps its quotes.
         case json
-        /// A text to which SQLite converts the other side of a comparison.
-        case id
-        /// Only a state tells its type.
-        case member(String)
     }
 
-    private(set) var tokens: ArraySlice<ExpressionToken>
-    private(set) var level = Level.operand
-    /// Those between the parts, or the name of the function whose arguments they are.
-    private(set) var operators: [String] = []
-    private(set) var parts: [ExpressionTree] = []
-
-    /// Bounds the stack and the time. Deeper parts are not split.
-    private static let depthMax = 250
-
-    init(_ bytes: [UInt8]) { self.init(ExpressionToken.all(in: bytes)) }
-
-    init(_ tokens: [ExpressionToken]) { self.init(tokens[...], Self.places(of: tokens), depth: 0) }
-
-    private init(_ tokens: ArraySlice<ExpressionToken>, _ places: [Place], depth: Int) {
-        self.tokens = tokens
-        guard tokens.count > 1, depth < Self.depthMax, let weakest = places[tokens.indices].min(by: <) else { return }
-        level = weakest.level
-        if level < .operand {
-            operators = tokens.indices.filter { places[$0] == weakest }.map { tokens[$0].syntax }
-            parts = tokens.indices.split { places[$0] == weakest }.map { Self(tokens[$0], places, depth: depth + 1) }
-        } else if let open = tokens.firstIndex(where: { ["(", "case"].contains($0.syntax) }) {
-            let inner = Self(tokens[(open + 1)...].dropLast(), places, depth: depth + 1)
-            operators = [tokens[tokens.startIndex].syntax]
-            parts = inner.items
-            if operators == ["("] { self = inner }
-        }
+    indirect enum Form {
+        case constant(Constant)
+        case name(String)
+        case part(of: ExpressionTree, Access, Constant)
+        case call(Function, [ExpressionTree])
+        case cast(ExpressionTree, StoredType)
+        case operation(ExpressionTree, Operation, ExpressionTree)
+        case not(ExpressionTree)
+        case logic(Connective, [ExpressionTree])
+        case comparison(ExpressionTree, Relation, ExpressionTree)
+        /// `IS`, for which null equals null.
+        case identity(ExpressionTree, ExpressionTree)
+        case between(ExpressionTree, ExpressionTree, ExpressionTree)
+        case list(ExpressionTree, [ExpressionTree])
+        /// - Parameter saysValues: whether it is spelled with `json_each`, which also says what a dictionary gives.
+        case search(ExpressionTree, in: ExpressionTree, saysValues: Bool)
+        case match(ExpressionTree, Wildcards, ExpressionTree, escape: String?)
     }
 
-    /// How deep a token is in parentheses and `CASE`, and how strongly it binds there.
-    private typealias Place = (nesting: Int, level: Level)
+    let form: Form
+    /// The number of levels, which bounds every recursion over the tree.
+    let height: Int
+    /// The names that it reads.
+    private let names: Set<String>
+    private let source: ArraySlice<UInt8>
 
-    private static func places(of tokens: [ExpressionToken]) -> [Place] {
-        var places: [Place] = []
-        var closers: [String] = []
-        var betweens: Set<Int> = []
-        for word in tokens.map(\.syntax) {
-            if word == closers.last { closers.removeLast() }
-            let previous = places.last.flatMap { $0.nesting == closers.count ? $0.level : nil } ?? .list
-            let level: Level =
-                switch word {
-                case "and": betweens.remove(closers.count) == nil ? .and : .comparison
-                case "or": .or
-                case "not": previous <= .not ? .not : .comparison
-                case "from", "distinct": previous == .comparison ? .comparison : .list
-                case ",", "when", "then", "else", "as", "select", "where": .list
-                case "=", "==", "!=", "<>", "<", "<=", ">", ">=", "between", "in", "is", "isnull",
-                    "notnull", "like", "glob", "escape":
-                    .comparison
-                case "+", "-", "*", "/", "%", "&", "|", "<<", ">>": .arithmetic
-                case "||", "->", "->>", "collate": .concatenation
-                default: .operand
-                }
-            places.append((closers.count, level))
-            if word == "between" { betweens.insert(closers.count) }
-            if let closer = ["(": ")", "case": "end"][word] { closers.append(closer) }
-        }
-        return places
+    init(_ form: Form, source: ArraySlice<UInt8>) {
+        let parts: [ExpressionTree] =
+            switch form {
+            case .constant, .name: []
+            case .part(let only, _, _), .cast(let only, _), .not(let only): [only]
+            case .call(_, let all), .logic(_, let all): all
+            case .operation(let left, _, let right), .comparison(let left, _, let right),
+                .identity(let left, let right), .search(let left, let right, _), .match(let left, _, let right, _):
+                [left, right]
+            case .between(let value, let low, let high): [value, low, high]
+            case .list(let value, let items): [value] + items
+            }
+        self.form = form
+        self.source = source
+        height = 1 + (parts.map(\.height).max() ?? 0)
+        names = if case .name(let name) = form { [name] } else { Set(parts.flatMap(\.names)) }
     }
 
-    /// Itself and all below it.
-    var all: [ExpressionTree] { [self] + parts.flatMap(\.all) }
-    var items: [ExpressionTree] { level == .list && !has("select") ? parts : [self] }
-    var token: ExpressionToken? { tokens.count == 1 ? tokens.first : nil }
-    /// Without quotes and spaces.
-    var spelling: String { tokens.map(\.text).joined() }
-    var readsEntity: Bool { tokens.contains { $0.form == .name } }
-    var isLogic: Bool { (Level.or...Level.not).contains(level) }
-    /// The operands of `AND`, `OR` and `NOT` at any depth, and the whole unless it is made of those.
-    var terms: [ExpressionTree] { ([self] + all.filter(\.isLogic).flatMap(\.parts)).filter { !$0.isLogic } }
+    package init(parsing text: String) throws(ExpressionMistake) { self = try ExpressionParser.tree(of: text) }
 
-    func has(_ words: String...) -> Bool { operators.contains(where: words.contains) }
+    var constant: Constant? { if case .constant(let constant) = form { constant } else { nil } }
 
-    /// What it compares, in both directions. `BETWEEN` has two comparisons, and `IN` one for each item.
-    var sides: [(side: ExpressionTree, other: ExpressionTree)] {
-        guard level == .comparison, !has("like", "glob") else { return [] }
-        let pairs =
-            has("in", "between")
-            ? parts.dropFirst().prefix(has("in") ? 1 : 2).flatMap(\.items).map { (parts[0], $0) }
-            : Array(zip(parts, parts.dropFirst()))
-        return pairs.flatMap { [($0, $1), ($1, $0)] }
+    var readsEntity: Bool { !names.isEmpty }
+    var readsState: Bool { !names.isSubset(of: ["id", "tag", "revision"]) }
+    package var readsOnlyID: Bool { names.isSubset(of: ["id", "tag"]) }
+
+    /// For messages, without the marks of parameters.
+    var text: String {
+        [ExpressionParameters.mark, ExpressionToken.arrayMark, ExpressionToken.objectMark]
+            .reduce(String(decoding: source.prefix(200), as: UTF8.self)) { $0.replacing($1, with: "") }
     }
+}
 
-    /// The name in `state->>'name'` or `json_extract(state, '$.name')`.
-    var path: String? { ["->", "->>", "json_extract"].contains(operators.first) ? memberInState : nil }
+/// Why an expression is rejected, and what to write instead.
+package struct ExpressionMistake: Error {
+    package let reason: String
 
-    /// The name in its second part, if the first is `state`.
-    var memberInState: String? {
-        guard parts.count > 1, parts[0].spelling.lowercased() == "state", let step = parts[1].token, step.isText
-        else { return nil }
-        return String(step.text.trimmingPrefix("$."))
-    }
+    init(_ reason: String) { self.reason = reason }
 
-    var type: ValueType {
-        if let token {
-            let column: ValueType? = ["id": .id, "revision": .number, "state": .text][token.text.lowercased()]
-            let isBare = token.range.count == token.text.utf8.count
-            let isNow =
-                isBare && ["current_timestamp", "current_date", "current_time"].contains(token.text.lowercased())
-            let name = column ?? (isNow ? .text : .member(token.text))
-            return [.name: name, .number: .number, .text: .text, .doubleQuoted: .text][token.form] ?? .unknown
-        }
-        switch operators.last {
-        case "->": return .json
-        case "->>", "json_extract": return parts.count == 2 ? path.map(ValueType.member) ?? .unknown : .unknown
-        // A text as the default may stand for a missing value of any type.
-        case "ifnull", "coalesce": return parts.count == 2 && parts[1].type == .number ? parts[0].type : .unknown
-        case "||", "substr", "substring", "lower", "upper", "trim", "ltrim", "rtrim", "replace", "hex", "printf",
-            "format", "date", "time", "datetime", "strftime":
-            return .text
-        case "abs", "round", "sign", "length", "instr", "unicode", "unixepoch", "julianday", "json_array_length":
-            return .number
-        default: return level == .arithmetic ? .number : .unknown
-        }
-    }
+    /// For what the grammar cannot express.
+    static let alternatives = "For anything else, query the journal with sqlite3, or use filter in Swift"
 }

@@ -1,24 +1,20 @@
-/// The SQL functions that a `CheckedExpression` calls. Each returns an argument that is not of its type unchanged.
+/// The SQL functions that a `CheckedExpression` calls beyond SQLite's own. Each gives null for null.
 package enum TypedFunction: String, CaseIterable, Sendable {
+    /// The sort keys of `ValueOrder`.
     case decimalKey = "holdfast_decimal_key"
-    case decimalValue = "holdfast_decimal_value"
     case dateKey = "holdfast_date_key"
-    case storedDateKey = "holdfast_stored_date_key"
-    case dateValue = "holdfast_date_value"
+    /// A number or a decimal, times ten to the power of the second argument, rounded to an integer.
+    case units = "holdfast_units"
+    /// An integer. It fails for the rounded number that SQLite has in place of one that does not fit 64 bits.
+    case exactInteger = "holdfast_exact_integer"
+    /// A string as SQLite's date functions read it; null unless it is a date that exists.
+    case time = "holdfast_time"
+    /// The same for a stored `Date`, which may be a number.
+    case storedTime = "holdfast_stored_time"
     /// The name of an enum's case.
     case caseName = "holdfast_case_name"
     /// The name of a case without associated values, and one spelling of any other object or array.
     case canonical = "holdfast_canonical"
-    /// These fail with their second argument as the message, if the first has the type in their name.
-    case rejectCollection = "holdfast_reject_collection"
-    case rejectNumber = "holdfast_reject_number"
-    case rejectString = "holdfast_reject_string"
-    /// Fails for a string that may stand for another type: a decimal, an enum or a collection.
-    case rejectAmbiguous = "holdfast_reject_ambiguous"
-    /// Fails for a string that is neither empty nor a number.
-    case rejectWord = "holdfast_reject_word"
-}
 
-extension String {
-    package var looksLikeCollection: Bool { utf8.first == UInt8(ascii: "{") || utf8.first == UInt8(ascii: "[") }
+    func call(_ arguments: String) -> String { "\(rawValue)(\(arguments))" }
 }

@@ -17,20 +17,20 @@ package enum ListParameter: String, CaseIterable, Sendable {
         switch self {
         case .condition:
             """
-            Include only entities that match this SQLite condition, such as `balance < :limit`. It can use `id`, \
-            `revision`, `state` and the state's fields.
+            Include only entities that match this condition, such as `balance < :limit`. It can use `id`, `tag`, \
+            `revision` and the state's fields.
             """
         case .select:
-            "Return only these fields of each state, such as `title,free`, or the value of an SQLite expression."
+            "Return only these fields of each state, such as `title,free`, or the value of an expression."
         case .prefix: "Include only entities whose IDs begin with this prefix."
         case .tag: "Include only entities whose IDs have exactly this tag, such as `@acme`."
-        case .order: "Sort by this field or SQLite expression, such as `balance desc`. A sorted list has only one page."
-        case .sum: "Return the sum of this field or SQLite expression, which must be an integer for each entity."
-        case .min: "Return the minimum of this field or SQLite expression."
-        case .max: "Return the maximum of this field or SQLite expression."
+        case .order: "Sort by this field or expression, such as `balance desc`. A sorted list has only one page."
+        case .sum: "Return the sum of this field or expression, which must be an integer for each entity."
+        case .min: "Return the minimum of this field or expression."
+        case .max: "Return the maximum of this field or expression."
         case .group:
             """
-            Group the entities by this field or SQLite expression, such as `substr(id, 1, 4)`, and also return the \
+            Group the entities by this field or expression, such as `tag`, and also return the \
             results for each group.
             """
         case .parameters:
@@ -60,7 +60,7 @@ package enum ListParameter: String, CaseIterable, Sendable {
 /// What a list of entities is to show. An empty text counts as none, except that an empty tag is an error.
 package typealias ListQuery = [ListParameter: String]
 
-/// What an owner makes of the entities that it selects. Values are members or SQLite expressions.
+/// What an owner makes of the entities that it selects. Values are fields or expressions.
 package enum ListResult: Hashable, Sendable {
     /// Each with its state, or with what `EntitySelection.select` takes from it.
     case states
@@ -94,7 +94,7 @@ public struct EntitySelection: Hashable, Sendable {
     public var after: [UInt8]
     /// Only ids that begin with these bytes.
     public var prefix: [UInt8]
-    /// An SQLite expression over `id`, `revision` and `state`; empty for all.
+    /// A condition over `id`, `tag`, `revision` and the state's fields; empty for all.
     public var condition: String
     /// The most entities; a page may have fewer.
     public var limit: UInt32
@@ -103,9 +103,7 @@ public struct EntitySelection: Hashable, Sendable {
     /// Only ids with this tag; empty for all.
     package var tag: [UInt8] = []
     package var result = ListResult.states
-    /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
-    package var stateMembers: [String]?
-    /// The JSON Schema of the kind's states; nil if it is unknown. The replica adds it too.
+    /// The JSON Schema of the kind's states; nil if it is unknown. It is not sent: the replica that answers adds it.
     package var stateSchema: JSONValue?
 
     public init(after: [UInt8] = [], prefix: [UInt8] = [], condition: String = "", limit: UInt32) {
@@ -134,7 +132,7 @@ public struct EntitySelection: Hashable, Sendable {
         self.result = result
     }
 
-    /// All of its SQLite expressions and members' names.
+    /// All of its expressions and members' names.
     package var expressions: [String] { [condition, select] + result.texts }
 
     /// Whether the list may need the entity's state.

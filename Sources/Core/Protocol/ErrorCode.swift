@@ -40,7 +40,7 @@ package struct ErrorCode: Sendable {
         ),
         ErrorCode(
             "bad-expression", 400, [64],
-            "An expression in a list or aggregate is not valid SQL or uses a forbidden feature, or a sum would lose precision."
+            "An expression in a list or aggregate does not fit the grammar or the types of its fields, or a sum would lose precision."
         ),
         ErrorCode(
             "blind-spot crash-test crash-test-failed demo disk mutation-missed no-mutations process rule-broken sqlite",

@@ -4,12 +4,11 @@ package import HoldfastJSON
 extension Schema {
     /// The schema by which expressions compare a state's fields. It is never stored, so it may change between releases.
     ///
-    /// A type that cannot be described affects only its own field. A `UUID` has the format `uuid`, and there are five
-    /// keywords beyond JSON Schema, which `StateField` reads:
+    /// A type that cannot be described affects only its own field. A `UUID` has the format `uuid`, a set has
+    /// `uniqueItems`, and there are four keywords beyond JSON Schema, for `ValueType`:
     /// - `$names`: all keys that an object can have, if they are certain.
-    /// - `$comparable`: the name of a type that has its own `<`.
+    /// - `$comparable`: the type has its own `<`, which may differ from the order of its stored values.
     /// - `$order`: the cases of such an enum in ascending order, unless its stored values are known to sort like that.
-    /// - `$range`: the type is a range, which is stored as an array of its bounds.
     /// - `$unknown`: the field exists, but its decoder could not be reached.
     /// - Parameter isThorough: if false, only the decoders of a `KindForm` are run, with the same values. One type that
     ///   cannot be described then makes the whole schema `{}`.
@@ -56,8 +55,7 @@ extension Derivation {
             recorder.findings(isDecoded: value != nil, written: value.flatMap { Self.stored($0) }?.object?.keys)
         }
         var schema = schemas.count == 1 ? schemas[0].object ?? [:] : ["oneOf": .array(schemas)]
-        if type is any Comparable.Type { schema["$comparable"] = .string(String(describing: type)) }
-        if type is any RangeExpression.Type { schema["$range"] = true }
+        if type is any Comparable.Type, type != Moment.self { schema["$comparable"] = true }
         let samples = cases.compactMap { $0.value }
         if let order = Self.ownOrder(of: type, samples: first.recorder.caseCount > 0 ? samples : []) {
             schema["$order"] = order

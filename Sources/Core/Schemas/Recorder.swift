@@ -316,7 +316,9 @@ extension Array: PlainSchema where Element: Decodable {
 
 extension Set: PlainSchema where Element: Decodable {
     static func schema(in derivation: Derivation) -> JSONValue {
-        ["type": "array", "items": derivation.schema(of: Element.self)]
+        var schema: JSONObject = ["type": "array", "items": derivation.schema(of: Element.self)]
+        if derivation.isForExpressions { schema["uniqueItems"] = true }
+        return .object(schema)
     }
     static var neutral: Set<Element> { [] }
 }

@@ -131,7 +131,7 @@ extension AggregateGroup: Equatable where Key: Equatable {}
 
 /// Aggregates, which the shards' owners compute.
 ///
-/// A `value` is the name of a field, `id`, `revision`, or an expression over them. `tag`, `prefix` and `condition` are
+/// A `value` is the name of a field, `id`, `tag`, `revision`, or an expression over them. `tag`, `prefix` and `condition` are
 /// those of ``list(tag:prefix:matching:limit:after:)``. The result includes every command that was answered before the
 /// call, and may include later ones. It is never partial: the call throws if a shard does not answer.
 extension EntityCollection {
@@ -174,7 +174,7 @@ extension EntityCollection {
     /// Counts and aggregates separately for each value of a field or an expression, in one pass.
     ///
     /// ```swift
-    /// let bill = try await counters.groups(by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance")
+    /// let bill = try await counters.groups(by: "tag", as: String.self, sum: "balance", prefix: "usage:@")
     /// ```
     /// `type` is that of the keys, and must be optional if the value may be null.
     /// - Returns: the groups in the order of their keys: numbers, then texts by their bytes, then null.

@@ -254,7 +254,7 @@ extension EntityCollection {
 }
 
 extension KindQuestions {
-    /// - Parameter expected: the number of entities that the caller has confirmed. It also vouches for empty parameters.
+    /// - Parameter expected: the number of entities that the caller has confirmed.
     /// - Throws: `.countMismatch` if another number of them match.
     package func prepareErasure(_ query: ListQuery, expecting expected: Int? = nil) async throws(Failure) -> BulkErasure
     {
@@ -265,7 +265,7 @@ extension KindQuestions {
         -> BulkErasure
     {
         try ListParameter.check(tag: query[.tag])
-        let query = try query.bound(trustsEmptyValues: expected != nil)
+        let query = try query.bound()
         guard query.values.contains(where: { !$0.isEmpty }) else {
             throw Failure(.malformed, "erasing many entities needs a tag, a prefix or a condition; nothing was erased")
         }
@@ -275,17 +275,14 @@ extension KindQuestions {
                 "the prefix “\(prefix)” ends inside a tag, so it also matches “\(prefix)2”; nothing was erased. Select "
                     + "the tag too: --tag \(tag) on the command line, and the parameter `tag` elsewhere")
         }
-        let text = CheckedExpression(query[.condition] ?? "").text
-        guard !text.mayMeanList else {
-            throw Failure(.badExpression, "\(ExpressionText.listAdvice); nothing was erased")
+        let readsOnlyID: Bool
+        do throws(ExpressionMistake) {
+            let condition = query[.condition] ?? ""
+            readsOnlyID = condition.isEmpty ? true : try ExpressionTree(parsing: condition).readsOnlyID
+        } catch {
+            throw Failure(.badExpression, "the expression cannot be used: \(error.reason); nothing was erased")
         }
-        guard !text.mayExcludeJoinedList else {
-            throw Failure(
-                .badExpression,
-                "the condition has a string that looks like a list after NOT IN, where it counts as one value. "
-                    + "\(ExpressionParameters.listAdvice); nothing was erased")
-        }
-        let readsStates = judge?.readsStates(condition: text.sql, readsOnlyID: text.readsOnlyID) == true
+        let readsStates = judge?.isSelected != nil || !readsOnlyID
         let (judge, isSelected) = (readsStates ? judge : nil, judge?.isSelected)
         var erasure = BulkErasure(questions: self, tag: query[.tag], judge: judge)
         var count = 0
@@ -301,7 +298,7 @@ extension KindQuestions {
             }
         }
         try BulkErasure.require(count, toBe: expected)
-        if isSelected == nil, text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
+        if isSelected == nil, readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
         for entity in erasure.allTargets where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
         }

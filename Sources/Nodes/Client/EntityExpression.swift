@@ -4,7 +4,7 @@ internal import HoldfastExpressions
 internal import HoldfastJSON
 internal import HoldfastProtocol
 
-/// An SQLite expression over an entity, whose values are bound as parameters and never read as SQL.
+/// A condition or another expression over an entity, whose values are bound as parameters and never read as SQL.
 ///
 /// Write it as a string literal, and interpolate any `Encodable` value without quotes:
 ///
@@ -74,8 +74,7 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
 
         /// Adds another expression in parentheses, together with its values.
         public mutating func appendInterpolation(_ other: EntityExpression) {
-            // The line break ends any comment.
-            expression.parts += [.sql("(")] + other.parts + [.sql("\n)")]
+            expression.parts += [.sql("(")] + other.parts + [.sql(")")]
             expression.failure = expression.failure ?? other.failure
             for (name, value) in other.named where expression.named.updateValue(value, forKey: name) ?? value != value {
                 expression.failure = Failure(.badExpression, "the parameter “\(name)” has two different values")
@@ -107,7 +106,7 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
     private mutating func encoded(_ value: some Encodable) -> JSONText? {
         // As a number, it can also be compared with an integer.
         if let decimal = value as? Decimal, !decimal.isNaN { return JSONText(checked: Array(decimal.description.utf8)) }
-        // The fraction keeps SQLite from dividing as integers.
+        // The fraction keeps it from being taken for an integer.
         if let number = value as? Double, number.isFinite { return JSONText(checked: Array(number.description.utf8)) }
         do throws(JSONError) { return JSONText(checked: try JSON.encode(value)) } catch {
             failure = Failure(.badExpression, "a \(type(of: value)) in the expression cannot be encoded: \(error)")
@@ -132,25 +131,10 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
         let ranges = values.filter(\.value.isRange).mapValues(\.elements)
         var parameters = ExpressionParameters(values.mapValues(\.json), ranges: ranges)
         let bound = try parameters.bind(sql, as: parameter)
-        guard let name = parameters.unused.first else {
-            if parameter != .condition { try requireField(in: ListOrder(bound).value, as: parameter) }
-            return bound
-        }
+        guard let name = parameters.unused.first else { return bound }
         let subject = named[name] == nil ? "an interpolated value" : "the parameter :\(name)"
         throw Failure(
             .badExpression,
-            "`\(parameter.rawValue)` does not use \(subject). Write it without quotes around it, and outside of comments"
-        )
-    }
-
-    /// A field's name that is interpolated as a value would give every entity that name as its result.
-    private func requireField(in sql: String, as parameter: ListParameter) throws(Failure) {
-        for case .value(let argument) in parts where argument.json.bytes.first == UInt8(ascii: "\"") {
-            guard !CheckedExpression(sql).text.readsEntity else { return }
-            throw Failure(
-                .badExpression,
-                "`\(parameter.rawValue)` reads no field, because \(argument.json.description.prefix(100)) is bound as a "
-                    + "string. To insert the name of a field, write \\(sql: name)")
-        }
+            "`\(parameter.rawValue)` does not use \(subject). Write it without quotes around it")
     }
 }

@@ -26,11 +26,6 @@ struct ErasureJudge: Sendable {
         isSelected = { (entity, form) throws(Failure) in filter(try Self.state(of: entity, servedWith: form, own)) }
     }
 
-    /// Whether the selection depends on the version. A word in double quotes may be a field.
-    func readsStates(condition: String, readsOnlyID: Bool) -> Bool {
-        isSelected != nil || !readsOnlyID || condition.contains("\"")
-    }
-
     /// - Parameter found: the version that has made a page of states; nil if its leader does not say.
     func require(version found: UInt32?) throws(Failure) {
         guard found != version else { return }

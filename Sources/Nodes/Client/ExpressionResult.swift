@@ -2,7 +2,7 @@ internal import HoldfastJSON
 internal import HoldfastProtocol
 
 extension JSON {
-    /// Decodes the value of an SQLite expression as the type that the caller asks for.
+    /// Decodes the value of an expression as the type that the caller asks for.
     ///
     /// SQLite has only numbers and strings. It gives a `Bool` as 0 or 1, an enum, struct or collection as a string of
     /// JSON, and the result of `date()` without a zone.

@@ -17,16 +17,15 @@ extension ListQuery {
     }
 
     /// The query without `params`, whose values are bound in all its expressions.
-    /// - Parameter trustsEmptyValues: whether an empty string is checked as if the caller had written `''` in its place.
     /// - Throws: also for a value that is not used. Its parameter may be in quotes, where it would be compared as a string.
-    func bound(trustsEmptyValues: Bool = false) throws(Failure) -> ListQuery {
+    func bound() throws(Failure) -> ListQuery {
         var query = self
         guard let json = query.removeValue(forKey: .parameters), !json.isEmpty else { return query }
         let values: [String: JSONText]
         do throws(JSONError) { values = try JSON.decode([String: JSONText].self, from: Array(json.utf8)) } catch {
             throw Failure(.malformed, "`params` must be a JSON object, such as {\"limit\":10}: \(error)")
         }
-        var parameters = ExpressionParameters(values, trustsEmptyValues: trustsEmptyValues)
+        var parameters = ExpressionParameters(values)
         for parameter in ListParameter.allCases where ![.prefix, .tag].contains(parameter) {
             if let text = query[parameter] { query[parameter] = try parameters.bind(text, as: parameter) }
         }

@@ -36,7 +36,7 @@ extension EntityCollection {
     /// - Parameters:
     ///   - tag: only IDs that have exactly this tag, such as `@acme`.
     ///   - prefix: only IDs that begin with it.
-    ///   - condition: only entities that match this expression over `id`, `revision`, `state` and the state's fields.
+    ///   - condition: only entities that match this expression over `id`, `tag`, `revision` and the state's fields.
     ///   - limit: the most entities, 1 to 1,024. A page may have fewer and still not be the last.
     ///   - cursor: `next` of the page before.
     /// - Throws: `.badExpression`, `.malformed` for a cursor that is none, and why there is no answer.
@@ -51,7 +51,7 @@ extension EntityCollection {
     /// Like ``list(tag:prefix:matching:limit:after:)``, but the shards' leaders send only a part of each state.
     ///
     /// `select` has names of fields, as in `title,free`, which give an object, or one expression, as in
-    /// `json_array_length(tickets)`.
+    /// `size(tickets)`.
     public func list<Value: Decodable & Sendable>(
         select: EntityExpression, as type: Value.Type, tag: String? = nil, prefix: String = "",
         matching condition: EntityExpression? = nil, limit: Int = 100, after cursor: String? = nil

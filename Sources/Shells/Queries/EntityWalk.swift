@@ -9,17 +9,16 @@ package struct EntityWalk {
     /// Nil unless the selection has a tag.
     private let tagged: EntitySelection?
     private let isExact: Bool
-    private let condition: RowCondition?
+    private let condition: CheckedExpression?
     /// Whether the result depends on the state of each entity that matches.
     private let needsStates: Bool
     /// It has a statement of its own, as most entities of a ranking are never shown.
-    private let select: (expression: RowCondition, evaluator: RowEvaluator)?
+    private let select: RowEvaluator?
     private let result: Result
     /// The expressions of `result`.
-    private let values: [RowCondition]
+    private let values: [CheckedExpression]
     /// Evaluates `condition` and `values`; nil if there are none.
     private let evaluator: RowEvaluator?
-    private var hasCheckedNames = false
     private let timer: PageTimer?
     private var count = 0
     package private(set) var isFull = false
@@ -46,56 +45,39 @@ package struct EntityWalk {
     /// - Parameter timer: ends the page early. Without one, the page ends only when it is full.
     package init(_ selection: EntitySelection, timer: PageTimer? = nil) throws(ConditionError) {
         self.timer = timer
-        let (members, schema) = (selection.stateMembers, selection.stateSchema)
         limit = Int(min(selection.limit, EntitySelection.limitMax))
         tagged = selection.tag.isEmpty ? nil : selection
-        let use: CheckedExpression.Use = selection.result == .revisions ? .erasure : .value
-        let condition =
-            selection.condition.isEmpty
-            ? nil : try RowCondition(selection.condition, among: members, schema: schema, for: use)
+        let condition = selection.condition.isEmpty ? nil : try selection.check(selection.condition, for: .condition)
         let isForFilter = selection.result == .revisions && selection.select == EntitySelection.wholeState
-        if selection.select.isEmpty || isForFilter {
-            select = nil
-        } else {
-            let expression = try RowCondition(select: selection.select, among: members, schema: schema)
-            select = try RowEvaluator(values: [expression]).map { (expression, $0) }
-        }
-        var values: [RowCondition] = []
-        func add(_ text: String, isSorted: Bool) throws(ConditionError) -> Int {
-            let database = (condition ?? values.first)?.database
-            values.append(
-                try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted, in: database))
+        select =
+            selection.select.isEmpty || isForFilter
+            ? nil : try RowEvaluator(values: [selection.check(selection.select, for: .shown)])
+        var values: [CheckedExpression] = []
+        func add(_ text: String, for use: CheckedExpression.Use) throws(ConditionError) -> Int {
+            values.append(try selection.check(text, for: use))
             return values.count - 1
         }
-        func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> Int? {
-            text.isEmpty ? nil : try add(text, isSorted: isSorted)
-        }
-        func key(_ text: String, isSorted: Bool = true) throws(ConditionError) -> Int {
-            // In SQL it would be the number of a column.
-            guard Int(text.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
-            return try add(text, isSorted: isSorted)
+        func value(_ text: String, for use: CheckedExpression.Use = .sorted) throws(ConditionError) -> Int? {
+            text.isEmpty ? nil : try add(text, for: use)
         }
         switch selection.result {
         case .states: result = .list
         case .revisions, .idsWithoutEvents: result = isForFilter ? .list : .revisions
         case .ranking(let text):
             let order = ListOrder(text)
-            // Ties go by id, which is the first column. So these mean the same as a constant and as a column's number.
-            let isByID = ["0", "1"].contains(order.value.filter { !$0.isWhitespace }) && !order.isDescending
-            result = .ranking(key: try isByID ? add(order.value, isSorted: false) : key(order.value))
+            result = .ranking(key: try add(order.value, for: .sorted))
             ranking = Ranking(order, limit: limit)
         case .aggregate(let sum, let min, let max):
-            result = try .aggregate(sum: value(sum, isSorted: false), min: value(min), max: value(max), groupKey: nil)
+            result = try .aggregate(sum: value(sum, for: .summed), min: value(min), max: value(max), groupKey: nil)
         case .groups(let text, let sum, let min, let max):
-            let groupKey = try key(text, isSorted: false)
-            result = try .aggregate(
-                sum: value(sum, isSorted: false), min: value(min), max: value(max), groupKey: groupKey)
+            let groupKey = try add(text, for: .grouped)
+            result = try .aggregate(sum: value(sum, for: .summed), min: value(min), max: value(max), groupKey: groupKey)
         }
         isExact = selection.result != .states
         self.condition = condition
         self.values = values
         evaluator = try RowEvaluator(condition, values: values)
-        needsStates = isForFilter || values.contains(where: \.usesState)
+        needsStates = isForFilter || values.contains(where: \.readsState)
     }
 
     /// How the condition requires IDs to begin. The walk need not be given other entities.
@@ -116,25 +98,20 @@ package struct EntityWalk {
         let stored = row.stored()
         let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
         let state = isReadable ? stored.state : nil
-        try RowCondition.Row.borrowing(id: row.entity, revision: stored.revision, state: state) {
+        try RowTable.Row.borrowing(id: row.entity, revision: stored.revision, state: state) {
             (row) throws(ConditionError) in
             // A plain list shows that a state is missing. Other results would silently be wrong.
-            if isExact, !isReadable, condition?.usesState == true { throw .unreadable(row) }
+            if isExact, !isReadable, condition?.readsState == true { throw .unreadable(row) }
             // Entities of revision 0 do not exist.
             guard stored.revision > 0 || stored.isQuarantined, try evaluator?.evaluate(row) ?? true else { return }
             if needsStates, !isReadable { throw .unreadable(row) }
             try add(row, unapplied: stored.unappliedCount)
         }
-        if !hasCheckedNames, let state, stored.revision > 0 {
-            _ = try select?.expression.check(against: state)
-            hasCheckedNames = try condition?.check(against: state) ?? true
-            for value in values { hasCheckedNames = try value.check(against: state) && hasCheckedNames }
-        }
         endRow()
     }
 
     /// Takes a stored row without copying it. The entity must not be hidden or erased.
-    /// - Returns: false if the row needs `take`, as the first one does, and one that the serving code has not made.
+    /// - Returns: false if the row needs `take`, as one does that the serving code has not made.
     package mutating func takeInPlace(
         id: UnsafeRawBufferPointer, revision: UInt64, state: UnsafeRawBufferPointer, version: UInt32?,
         _ stale: StaleStates
@@ -143,8 +120,8 @@ package struct EntityWalk {
             endRow()
             return true
         }
-        guard hasCheckedNames, revision > 0, !stale.isOfOtherCode(state, version: version) else { return false }
-        let row = RowCondition.Row(id: id, revision: revision, state: state)
+        guard revision > 0, !stale.isOfOtherCode(state, version: version) else { return false }
+        let row = RowTable.Row(id: id, revision: revision, state: state)
         if try evaluator?.evaluate(row) ?? true { try add(row, isLastID: true) }
         endRow()
         return true
@@ -164,7 +141,7 @@ package struct EntityWalk {
     /// Adds the entity that `evaluator` has just accepted.
     /// - Parameter isLastID: whether it is known to sort after all earlier rows, so that it loses a tie.
     @inline(__always)
-    private mutating func add(_ row: RowCondition.Row, unapplied: Int = 0, isLastID: Bool = false)
+    private mutating func add(_ row: RowTable.Row, unapplied: Int = 0, isLastID: Bool = false)
         throws(ConditionError)
     {
         switch result {
@@ -188,7 +165,7 @@ package struct EntityWalk {
 
     private func value(at position: Int?) -> JSONValue { position.flatMap { evaluator?.value(at: $0) } ?? .null }
 
-    private mutating func rank(_ row: RowCondition.Row, by key: JSONValue) throws(ConditionError) {
+    private mutating func rank(_ row: RowTable.Row, by key: JSONValue) throws(ConditionError) {
         guard ranking?.admits(key, id: row.name) == true else { return }
         let entity = try listed(row)
         ranking?.add((key, entity))
@@ -215,10 +192,10 @@ package struct EntityWalk {
 
     private var isGrouped: Bool { if case .aggregate(_, _, _, .some) = result { true } else { false } }
 
-    private func listed(_ row: RowCondition.Row) throws(ConditionError) -> ListedEntity {
+    private func listed(_ row: RowTable.Row) throws(ConditionError) -> ListedEntity {
         var shown = row.state.map { Array($0) }
-        if shown != nil, let evaluator = select?.evaluator, try evaluator.evaluate(row) {
-            shown = evaluator.value(at: 0).string.map { Array($0.utf8) }
+        if shown != nil, let select, try select.evaluate(row) {
+            shown = select.value(at: 0).string.map { Array($0.utf8) }
         }
         return ListedEntity(id: row.name, revision: row.revision, state: shown.map(JSONText.init(checked:)))
     }
@@ -243,7 +220,7 @@ package struct EntityWalk {
     }
 
     private var orders: PageOrders? {
-        func order(at position: Int?) -> ValueOrder? { position.flatMap { values[$0].checked.order } }
+        func order(at position: Int?) -> ValueOrder? { position.flatMap { values[$0].order } }
         return switch result {
         case .list, .revisions: nil
         case .ranking(let key): PageOrders(keys: order(at: key), min: nil, max: nil, groups: nil)

@@ -20,11 +20,6 @@ final class MemoryDatabase {
         sqlite3_close_v2(handle)
     }
 
-    func execute(_ sql: String) throws(ConditionError) {
-        let result = sqlite3_exec(handle, sql, nil, nil, nil)
-        guard result == SQLITE_OK else { throw Self.failure(result) }
-    }
-
     private static func failure(_ result: Int32) -> ConditionError {
         ConditionError("SQLite cannot evaluate it: \(String(cString: sqlite3_errstr(result)))")
     }

@@ -1,6 +1,8 @@
 import CHoldfastSQLite
 import HoldfastExpressions
 import HoldfastJSON
+import HoldfastPrimitives
+package import HoldfastProtocol
 
 #if canImport(Darwin)
     import Darwin
@@ -14,13 +16,10 @@ import HoldfastJSON
 ///
 /// One statement over a `RowTable` does both, with one step for each entity. It passes the values to a function instead
 /// of returning them as columns, because SQLite would compute columns also for the entities that are left out.
-///
-/// SQLite's parser limits nesting, and that statement adds a few levels. If it is rejected, each expression gets a
-/// statement of its own, in the form in which the expression was accepted.
 package final class RowEvaluator {
     /// An expression, and its result for the last entity that satisfied the condition.
     private struct Value {
-        let expression: RowCondition
+        let isShown: Bool
         let plainMember: PlainMember?
         /// Integers are kept apart from `other`, as copying and replacing a `JSONValue` is slow.
         var integer: Int64?
@@ -31,12 +30,13 @@ package final class RowEvaluator {
     }
 
     private static let function = "holdfast_values"
+    private static let scalarBytesMax = 1_024
 
-    private let database: ExpressionDatabase
+    private let database: MemoryDatabase
+    private let budget: ExpressionBudget
     private let table: RowTable
-    /// For all expressions together. If SQLite has rejected it, it is nil, and `separate` is used instead.
+    /// For all expressions together.
     private var statement: OpaquePointer?
-    private var separate: (condition: OpaquePointer?, values: [OpaquePointer]) = (nil, [])
     /// The query whose plan shows how IDs must begin; nil without a condition.
     private let filter: String?
     /// Not an array, whose checks would take a noticeable part of each entity's time.
@@ -46,39 +46,37 @@ package final class RowEvaluator {
     /// What `receive` has rejected during the step.
     private var failure: ConditionError?
 
-    /// For a condition alone.
-    package convenience init?(_ condition: RowCondition) throws(ConditionError) { try self.init(condition, values: []) }
-
-    /// Nil if there is nothing to evaluate. The expressions must share one database, which no other evaluator uses.
-    init?(_ condition: RowCondition? = nil, values expressions: [RowCondition]) throws(ConditionError) {
+    /// Nil if there is nothing to evaluate.
+    init?(_ condition: CheckedExpression? = nil, values expressions: [CheckedExpression] = [])
+        throws(ConditionError)
+    {
         let all = (condition.map { [$0] } ?? []) + expressions
-        guard let database = all.first?.database else { return nil }
-        precondition(all.allSatisfy { $0.database === database }, "the expressions have different databases")
-        let handle = database.connection.handle
-        let row = SharedRow(of: all)
-        // The expressions were accepted before the table and the function existed, so they cannot name either.
-        sqlite3_set_authorizer(handle, nil, nil)
-        table = try RowTable(members: row.members, in: handle)
+        guard !all.isEmpty else { return nil }
+        let database = try MemoryDatabase()
+        try database.addTypedFunctions()
+        budget = try ExpressionBudget(for: database.handle)
+        table = try RowTable(members: Dictionary(all.flatMap(\.integerFields)) { $1 }, in: database.handle)
         self.database = database
-        filter = condition.map { "SELECT 1 FROM \(row.source(for: $0.members)) WHERE (\n\($0.checked.sql)\n)" }
+        filter = condition.map { "SELECT 1 FROM \(RowTable.name) WHERE \($0.sql)" }
         values = .allocate(capacity: expressions.count)
         _ = values.initialize(
-            fromContentsOf: expressions.map { Value(expression: $0, plainMember: $0.plainMember.map(PlainMember.init)) }
-        )
-        let computedCount = all.count { $0.plainMember == nil }
+            fromContentsOf: expressions.map {
+                Value(isShown: $0.use == .shown, plainMember: $0.plainField.map(PlainMember.init))
+            })
+        let computedCount = all.count { $0.plainField == nil }
         isPlain = computedCount == 0
-        database.budget.expressionCount = max(1, computedCount)
+        budget.expressionCount = max(1, computedCount)
         try addFunction()
-        var column = "\(Self.function)(\(expressions.map(row.column).joined(separator: ", ")))"
-        if let test = condition.map(row.column) {
-            column = expressions.isEmpty ? test : "CASE WHEN \(test) THEN \(column) END"
-        }
-        statement = try? prepare("SELECT \(column) FROM \(row.source)")
-        guard statement == nil else { return }
-        func prepareAlone(_ expression: RowCondition) throws(ConditionError) -> OpaquePointer {
-            try prepare("SELECT \(expression.column) FROM \(row.source(for: expression.members))")
-        }
-        separate = (try condition.map(prepareAlone), try expressions.map(prepareAlone))
+        var column = "\(Self.function)(\(expressions.map(\.sql).joined(separator: ", ")))"
+        if let test = condition?.sql { column = expressions.isEmpty ? test : "CASE WHEN \(test) THEN \(column) END" }
+        statement = try prepare("SELECT \(column) FROM \(RowTable.name)")
+    }
+
+    /// For IDs without a state; nil if the selection's condition reads more than the ID.
+    package convenience init?(ofIDsIn selection: EntitySelection) throws(ConditionError) {
+        let condition = try selection.check(selection.condition.isEmpty ? "true" : selection.condition, for: .condition)
+        guard condition.readsOnlyID else { return nil }
+        try self.init(condition)
     }
 
     deinit { values.deinitialize().deallocate() }
@@ -86,7 +84,7 @@ package final class RowEvaluator {
     private func addFunction() throws(ConditionError) {
         // Without SQLITE_DETERMINISTIC, so that SQLite calls it for each entity even if its arguments are constant.
         let result = sqlite3_create_function_v2(
-            database.connection.handle, Self.function, -1, SQLITE_UTF8, Unmanaged.passUnretained(self).toOpaque(),
+            database.handle, Self.function, -1, SQLITE_UTF8, Unmanaged.passUnretained(self).toOpaque(),
             { context, _, arguments in
                 Unmanaged<RowEvaluator>.fromOpaque(sqlite3_user_data(context))._withUnsafeGuaranteedRef {
                     $0.receive(arguments, in: context)
@@ -96,11 +94,10 @@ package final class RowEvaluator {
     }
 
     private func prepare(_ sql: String) throws(ConditionError) -> OpaquePointer {
-        let handle = database.connection.handle
+        let handle = database.handle
         var prepared: OpaquePointer?
         sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
         guard let prepared else { throw ConditionError(String(cString: sqlite3_errmsg(handle))) }
-        guard sqlite3_bind_parameter_count(prepared) == 0 else { throw .unboundParameter }
         return prepared
     }
 
@@ -108,19 +105,19 @@ package final class RowEvaluator {
     func requiredBeginning() -> IDBeginning? {
         guard let filter, let prepared = try? prepare(filter) else { return nil }
         defer { sqlite3_finalize(prepared) }
-        database.budget.begin(stateBytes: 0)
+        budget.begin(stateBytes: 0)
         return table.beginning(requiredBy: prepared)
     }
 
     // MARK: Evaluating
 
     package func holds(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
-        try RowCondition.Row.borrowing(id: id, revision: revision, state: state, evaluate)
+        try RowTable.Row.borrowing(id: id, revision: revision, state: state, evaluate)
     }
 
     /// - Returns: whether the entity satisfies the condition. If it does, the results below are its own.
     @inline(__always)
-    func evaluate(_ row: RowCondition.Row) throws(ConditionError) -> Bool {
+    func evaluate(_ row: RowTable.Row) throws(ConditionError) -> Bool {
         if isPlain, let state = row.state, readIntegers(in: state) { return true }
         return try step(row)
     }
@@ -135,41 +132,21 @@ package final class RowEvaluator {
         return true
     }
 
-    private func step(_ row: RowCondition.Row) throws(ConditionError) -> Bool {
-        database.budget.begin(stateBytes: row.state?.count ?? 0)
-        guard let statement else { return try stepSeparately(row) }
-        try step(statement, to: row)
+    private func step(_ row: RowTable.Row) throws(ConditionError) -> Bool {
+        budget.begin(stateBytes: row.state?.count ?? 0)
+        let result = table.step(statement, to: row)
+        guard result == SQLITE_ROW else { throw error(result, for: row) }
         return sqlite3_column_int(statement, 0) != 0
     }
 
-    @inline(never)
-    private func stepSeparately(_ row: RowCondition.Row) throws(ConditionError) -> Bool {
-        if let condition = separate.condition {
-            try step(condition, to: row)
-            guard sqlite3_column_int(condition, 0) != 0 else { return false }
-        }
-        for (position, statement) in separate.values.enumerated() {
-            try step(statement, to: row)
-            try store(sqlite3_column_value(statement, 0), at: position, of: row)
-        }
-        return true
-    }
-
-    @inline(__always)
-    private func step(_ statement: OpaquePointer, to row: RowCondition.Row) throws(ConditionError) {
-        let result = table.step(statement, to: row)
-        guard result == SQLITE_ROW else { throw error(result, of: statement, for: row) }
-    }
-
-    private func error(_ result: Int32?, of statement: OpaquePointer, for row: RowCondition.Row) -> ConditionError {
+    private func error(_ result: Int32, for row: RowTable.Row) -> ConditionError {
         defer { sqlite3_reset(statement) }
         if let failure = failure.take() { return failure }
         return switch result {
-        case nil: .severalExpressions
         case SQLITE_INTERRUPT: ConditionError("it takes too long for “\(row.name)”")
         case SQLITE_TOOBIG:
-            ConditionError("it makes a value of more than \(database.budget.valueBytesMax) bytes for “\(row.name)”")
-        default: ConditionError(String(cString: sqlite3_errmsg(database.connection.handle)))
+            ConditionError("it makes a value of more than \(budget.valueBytesMax) bytes for “\(row.name)”")
+        default: ConditionError("it fails for “\(row.name)”: \(String(cString: sqlite3_errmsg(database.handle)))")
         }
     }
 
@@ -203,7 +180,9 @@ package final class RowEvaluator {
         guard let row = table.row else { return false }
         let isText = sqlite3_value_type(argument) == SQLITE_TEXT
         do throws(ConditionError) {
-            try store(argument, at: position, of: row)
+            let result = values[position].isShown ? try Self.json(argument, of: row) : try Self.scalar(argument, of: row)
+            values[position].other = result
+            values[position].integer = nil
         } catch {
             failure = error
             return false
@@ -215,10 +194,38 @@ package final class RowEvaluator {
         return true
     }
 
-    private func store(_ value: OpaquePointer?, at position: Int, of row: RowCondition.Row) throws(ConditionError) {
-        let result = try values[position].expression.result(value, of: row)
-        values[position].other = result
-        values[position].integer = if case .integer(let integer) = result { integer } else { nil }
+    /// Null, a floating-point number or a string.
+    private static func scalar(_ value: OpaquePointer?, of row: RowTable.Row) throws(ConditionError) -> JSONValue {
+        switch sqlite3_value_type(value) {
+        case SQLITE_NULL: return .null
+        case SQLITE_FLOAT:
+            let number = sqlite3_value_double(value)
+            // SQLite rounds integers that do not fit, in states and in arithmetic.
+            guard number.magnitude < 0x1p63 else { throw .value(of: row, "is beyond the range of 64-bit integers") }
+            return .number(number)
+        default:
+            let start = sqlite3_value_text(value)
+            let bytes = UnsafeBufferPointer(start: start, count: Int(sqlite3_value_bytes(value)))
+            guard bytes.count <= scalarBytesMax, let text = String(validating: bytes, as: UTF8.self) else {
+                throw .value(of: row, "is not a text of at most \(scalarBytesMax) bytes of UTF-8")
+            }
+            return .string(text)
+        }
+    }
+
+    /// A string of JSON.
+    private static func json(_ value: OpaquePointer?, of row: RowTable.Row) throws(ConditionError) -> JSONValue {
+        let start = sqlite3_value_text(value)
+        let json = Array(UnsafeBufferPointer(start: start, count: Int(sqlite3_value_bytes(value))))
+        guard json.count <= Limits.payloadBytesMax else {
+            throw .value(of: row, "has more than \(Limits.payloadBytesMax) bytes")
+        }
+        // SQLite allows repeated keys, invalid UTF-8 and deeper nesting.
+        do throws(JSONError) {
+            return .string(try JSON.decode(JSONText.self, from: json, depth: JSON.depthMax).description)
+        } catch {
+            throw .value(of: row, "is not JSON: \(error)")
+        }
     }
 
     // MARK: Results, by the positions of their expressions
@@ -230,4 +237,12 @@ package final class RowEvaluator {
 
     /// Whether the value is the same string as for the previous entity. Most neighbours are in the same group.
     func isRepeated(at position: Int) -> Bool { values[position].isRepeated }
+}
+
+extension EntitySelection {
+    func check(_ text: String, for use: CheckedExpression.Use) throws(ConditionError) -> CheckedExpression {
+        do throws(ExpressionMistake) { return try CheckedExpression(text, schema: stateSchema, for: use) } catch {
+            throw ConditionError(error.reason)
+        }
+    }
 }

@@ -1,4 +1,5 @@
 import CHoldfastSQLite
+import HoldfastPrimitives
 
 /// An endless virtual table, whose next row is always the entity that the walk is at.
 ///
@@ -6,15 +7,36 @@ import CHoldfastSQLite
 /// stepping and resetting a statement for each entity, and SQLite computes the constant parts only once.
 /// - SeeAlso: https://www.sqlite.org/vtab.html
 final class RowTable {
-    /// Its columns are `id`, `revision`, `state`, and `integer0`, `integer1` and so on. Those have a field's value if
-    /// it is a plain integer, and otherwise null.
+    /// An entity in memory that belongs to the caller.
+    struct Row {
+        var id: UnsafeRawBufferPointer
+        var revision: UInt64
+        /// Without one, `state` is NULL.
+        var state: UnsafeRawBufferPointer?
+
+        var name: String { String(decoding: id, as: UTF8.self) }
+
+        static func borrowing<Value>(
+            id: [UInt8], revision: UInt64, state: [UInt8]?, _ body: (Row) throws(ConditionError) -> Value
+        ) throws(ConditionError) -> Value {
+            let result: Result<Value, ConditionError> = id.withUnsafeBytes { id in
+                (state ?? []).withUnsafeBytes { bytes in
+                    let row = Row(id: id, revision: revision, state: state == nil ? nil : bytes)
+                    return Result { () throws(ConditionError) in try body(row) }
+                }
+            }
+            return try result.get()
+        }
+    }
+
     static let name = "holdfast_row"
 
+    /// After `id`, `revision`, `state` and `tag`, there is a column for each member. It has the member's value if that
+    /// is a plain integer, which saves SQLite from parsing the state, and otherwise null.
+    private let columns: [String]
     private let members: [PlainMember]
     /// Nil outside `step`, as its memory belongs to the caller. The table is then empty.
-    private(set) var row: RowCondition.Row?
-    /// The number of rows that SQLite has moved to during the step.
-    private var rowsRead = 0
+    private(set) var row: Row?
     /// For each scan that SQLite has begun, what its patterns say about the ID.
     private var scans: [IDBeginning?] = []
     /// SQLite's string functions copy an argument unless a zero byte follows it. A register may point here for longer
@@ -23,9 +45,12 @@ final class RowTable {
     /// Whether `terminatedID` has the ID of `row`. It cannot have a very long one, nor one with a zero byte.
     private var isIDTerminated = false
 
-    /// - Parameter handle: a connection that evaluates nothing once this object is gone.
-    init(members: [String], in handle: OpaquePointer) throws(ConditionError) {
-        self.members = members.map(PlainMember.init)
+    /// - Parameters:
+    ///   - members: their names, by those of their columns.
+    ///   - handle: a connection that evaluates nothing once this object is gone.
+    init(members: [String: String], in handle: OpaquePointer) throws(ConditionError) {
+        columns = Array(members.keys)
+        self.members = members.values.map(PlainMember.init)
         terminatedID.initializeMemory(as: UInt8.self, repeating: 0)
         let result = sqlite3_create_module(handle, Self.name, Self.module, Unmanaged.passUnretained(self).toOpaque())
         guard result == SQLITE_OK else { throw ConditionError("SQLite cannot evaluate it: error \(result)") }
@@ -34,13 +59,13 @@ final class RowTable {
     deinit { terminatedID.deallocate() }
 
     /// Moves a statement over this table to the entity.
-    /// - Returns: SQLite's result code, or nil if the statement has produced a row that is not this entity's.
-    func step(_ statement: OpaquePointer?, to entity: RowCondition.Row) -> Int32? {
-        (row, rowsRead) = (entity, 0)
+    /// - Returns: SQLite's result code.
+    func step(_ statement: OpaquePointer?, to entity: Row) -> Int32 {
+        row = entity
         isIDTerminated = terminate(entity.id)
         let result = sqlite3_step(statement)
         row = nil
-        return result == SQLITE_DONE || (result == SQLITE_ROW && rowsRead != 1) ? nil : result
+        return result
     }
 
     private func terminate(_ id: UnsafeRawBufferPointer) -> Bool {
@@ -64,7 +89,7 @@ final class RowTable {
     // MARK: What SQLite calls
 
     private var declaration: String {
-        "CREATE TABLE x(id TEXT, revision, state\(members.indices.map { ", integer\($0)" }.joined()))"
+        "CREATE TABLE x(id TEXT, revision, state, tag\(columns.map { ", \($0)" }.joined()))"
     }
 
     /// Asks for the patterns that the ID must match. SQLite still tests them itself.
@@ -84,7 +109,6 @@ final class RowTable {
 
     /// - Parameter likes: has a bit for each pattern, which is set for `LIKE`.
     private func beginScan(patterns: UnsafeBufferPointer<OpaquePointer?>, likes: Int32) {
-        rowsRead += 1
         guard row == nil else { return }
         let beginnings = patterns.enumerated().compactMap { position, value -> IDBeginning? in
             guard sqlite3_value_type(value) == SQLITE_TEXT, let start = sqlite3_value_text(value) else { return nil }
@@ -103,8 +127,9 @@ final class RowTable {
         case 0: Self.provide(copying: row.id, in: context)
         case 1: sqlite3_result_int64(context, Int64(bitPattern: row.revision))
         case 2: if let state = row.state { Self.provide(copying: state, in: context) }
+        case 3: Sharding.tag(of: Array(row.id))?.withUnsafeBytes { Self.provide(copying: $0, in: context) }
         default:
-            guard let state = row.state, let value = members[column - 3].integer(in: state) else { return }
+            guard let state = row.state, let value = members[column - 4].integer(in: state) else { return }
             sqlite3_result_int64(context, value)
         }
     }
@@ -165,10 +190,7 @@ final class RowTable {
             RowTable.with(cursor) { $0.beginScan(patterns: .init(start: values, count: Int(count)), likes: likes) }
             return SQLITE_OK
         }
-        module.xNext = { cursor in
-            RowTable.with(cursor) { $0.rowsRead += 1 }
-            return SQLITE_OK
-        }
+        module.xNext = { _ in SQLITE_OK }
         module.xEof = { cursor in RowTable.with(cursor) { $0.row != nil } == true ? 0 : 1 }
         module.xColumn = { cursor, context, column in
             RowTable.with(cursor) { $0.provide(Int(column), in: context) }

@@ -92,7 +92,6 @@ extension Engine {
             let list = JournalReads.WaitingList(selection: selection, term: replica.raft.term)
             reads.postpone(list, for: origin, of: replica.group, now: now)
         case .entities(var selection):
-            selection.stateMembers = shard.runtime.stateMembers
             selection.stateSchema = shard.runtime.stateSchema
             // Entities that changed since the checkpoint; the journal has all others.
             guard let changed = shard.changedEntities(where: selection.takes) else {

@@ -15,7 +15,7 @@ package enum ValueOrder: String, Codable, CaseIterable, Sendable {
     private static let secondsFrom1970To2001: Int64 = 978_307_200
 
     /// - Parameter isStored: whether the value is that of a field. Only then is every number a `Date`, in seconds since
-    ///   2001. Elsewhere it may be a default, as in `ifnull(due, 0)`.
+    ///   2001. Elsewhere a number is a date only if it has no string.
     /// - Returns: nil if the value is not of this type.
     package func sortKey(of value: JSONValue, isStored: Bool = false) -> String? {
         switch (self, value.string) {
@@ -44,17 +44,12 @@ package enum ValueOrder: String, Codable, CaseIterable, Sendable {
     private static func sortKey(ofDecimal text: String) -> String? {
         if let number = DecimalDigits(text) { return decimalMark + number.sortKey }
         if text == notANumber.text { return notANumber.key }
-        // The operator `->` leaves the quotes around a string.
-        if let inner = try? JSON.decode(String.self, from: Array(text.utf8)), let number = DecimalDigits(inner) {
-            return decimalMark + number.sortKey
-        }
         return (try? JSON.decode(DecimalDigits.Encoded.self, from: Array(text.utf8))).map { encoded in
             encoded.value.map { decimalMark + $0.sortKey } ?? notANumber.key
         }
     }
 
-    /// The stored string without its `Z`, which would sort after a further digit. So the key still compares correctly
-    /// with the beginning of a time, such as `2026-03`.
+    /// The stored string without its `Z`, which would sort after a further digit.
     private static func sortKey(of time: CalendarTime) -> String? {
         guard CalendarTime.plainSeconds.contains(time.seconds) else { return nil }
         var time = time

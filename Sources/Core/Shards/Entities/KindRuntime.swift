@@ -19,7 +19,7 @@ package struct KindRuntime: Sendable {
     fileprivate let replay: @Sendable () -> any ReplayedState
     /// Nil where only versions are compared, as for built-in kinds.
     package var form: KindForm?
-    /// The types by which expressions compare the state's fields. Nil for built-in kinds, and if it cannot be derived.
+    /// The types by which expressions compare the state's fields. Nil if they cannot be derived.
     package var stateSchema: JSONValue?
     /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost, and a
     /// restore does not suspend its timers.

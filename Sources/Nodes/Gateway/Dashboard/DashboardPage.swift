@@ -125,7 +125,7 @@ let dashboardPage: String = #"""
       <button id="open" type="button" class="plain">Open this ID</button>
       <button id="follow" type="button" class="plain" aria-pressed="false">Follow events</button>
     </form>
-    <p id="found" role="status" class="soft">Where takes an SQLite expression over id, revision and state. Order by takes a field or an expression; add desc to reverse the order.</p>
+    <p id="found" role="status" class="soft">Where takes a condition over id, tag, revision and the fields. Order by takes a field or an expression; add desc to reverse the order.</p>
     <p id="total" role="status" hidden></p>
     <div id="list" class="scroll" tabindex="0" role="region" aria-label="Entities found" hidden>
       <table><thead><tr><th>ID<th class="n">Revision<th>State</thead><tbody id="entities"></tbody></table>
@@ -665,8 +665,7 @@ async function find(after = null, limit = pageSize) {
   say($("found"), "soft", "Looking …");
   if (isTag(prefix) && !where && !order && !after) return findTag(mine, prefix);
   try {
-    // The line break ends a comment in the expression.
-    const condition = [where && (after ? `(${where}\n)` : where), after && `id > '${after.replaceAll("'", "''")}'`].filter(Boolean).join(" AND ");
+    const condition = [where && (after ? `(${where})` : where), after && `id > '${after.replaceAll("'", "''")}'`].filter(Boolean).join(" AND ");
     const page = await listOf(kind, { limit, ...scope(prefix), where: condition, "order-by": order || "id" });
     if (mine !== search) return;
     $("entities").append(...page.entities.map(entity => entityRow(kind, entity, entity.id)));

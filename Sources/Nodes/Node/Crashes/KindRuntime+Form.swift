@@ -26,10 +26,13 @@ extension KindRuntime {
         for (index, runtime) in runtimes.enumerated() {
             let isReserved = StableName.isReserved(runtime.name)
             runtimes[index].isBuiltIn = isReserved || runtime.entity == Counter.self || runtime.entity == Ledger.self
-            guard !runtime.isSteady, !isReserved else { continue }
+            guard !runtime.isSteady, !isReserved else {
+                runtimes[index].stateSchema = Schema.forExpressions(runtime.entity)
+                continue
+            }
             let derived = form(of: runtime.entity)
             runtimes[index].form = derived.form
-            if !runtimes[index].isBuiltIn { runtimes[index].stateSchema = derived.stateSchema }
+            runtimes[index].stateSchema = derived.stateSchema
         }
         return runtimes
     }

@@ -175,7 +175,6 @@ struct BalanceList<Kind: BalanceKind>: AsyncParsableCommand, ShowingCommand {
         try await range.list(Kind.kind, filter, in: cluster, output) { page in
             try rows.print(page.map(row))
         }
-        filter.noteDoubt(output)
     }
 
     private func row(of entity: ListedEntity) throws -> [JSONValue] {

@@ -10,11 +10,11 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
         abstract: "Count entities, or print the sum, minimum or maximum of a value.",
         discussion: """
             Prints the requested results in the order count, sum, min, max, separated by tabs. By default, it prints \
-            only the count. A value is a field of the state or an SQLite expression. The result is exact and covers \
+            only the count. A value is a field of the state or an expression. The result is exact and covers \
             all shards; otherwise the command fails. With --group-by, it prints a line for each group, which begins \
             with its key. For example:
               entity aggregate ledger --sum balance --prefix usage:@acme:2026-12
-              entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"
+              entity aggregate ledger --sum balance --prefix usage: --group-by tag
             """)
 
     @Argument(help: "The entities' kind, such as `counter`.")
@@ -25,14 +25,14 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Print the sum of this field or SQLite expression, which must be an integer for each entity.",
+            "Print the sum of this field or expression, which must be an integer for each entity.",
             valueName: "value"))
     var sum: String?
 
-    @Option(help: ArgumentHelp("Print the minimum of this field or SQLite expression.", valueName: "value"))
+    @Option(help: ArgumentHelp("Print the minimum of this field or expression.", valueName: "value"))
     var min: String?
 
-    @Option(help: ArgumentHelp("Print the maximum of this field or SQLite expression.", valueName: "value"))
+    @Option(help: ArgumentHelp("Print the maximum of this field or expression.", valueName: "value"))
     var max: String?
 
     @OptionGroup var grouping: GroupOptions
@@ -49,14 +49,13 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
             try await cluster.aggregate(values, by: grouping, of: kind, filter)
         }
         output.show(result, withCount: count || values.isEmpty, asCSV: format.csv)
-        filter.noteDoubt(output)
     }
 }
 
 struct GroupOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Group the entities by this field or SQLite expression. At most 100,000 groups are allowed.",
+            "Group the entities by `tag`, a field or an expression. At most 100,000 groups are allowed.",
             valueName: "value"))
     var groupBy: String?
 }
@@ -83,7 +82,6 @@ struct BalanceSum<Kind: Entity>: AsyncParsableCommand, ShowingCommand {
             try await cluster.aggregate([.sum: "balance"], by: grouping, of: Kind.kind, filter)
         }
         output.show(result, withCount: false, asCSV: format.csv)
-        filter.noteDoubt(output)
     }
 }
 

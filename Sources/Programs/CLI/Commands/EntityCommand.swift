@@ -1,6 +1,5 @@
 public import ArgumentParser
 public import HoldfastEntities
-import HoldfastExpressions
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
@@ -126,7 +125,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Print only these fields of each state (separated by commas), or the value of an SQLite expression.",
+            "Print only these fields of each state (separated by commas), or the value of an expression.",
             valueName: "fields"))
     var select = ""
 
@@ -145,31 +144,16 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         var table: [ListedEntity] = []
-        var isFirst = true
         let next = try await range.list(kind, filter, select: select, after: after, in: cluster, output) { entities in
             if format.csv { table += entities } else { entities.forEach(show) }
-            if isFirst { noteNullMembers(in: entities) }
-            isFirst = isFirst && entities.isEmpty
         }
         if format.csv { try showCSV(table) }
-        filter.noteDoubt(output)
         guard range.limit != nil, range.orderBy == nil else { return }
         if output.json {
             StandardOutput.json(["next": next])
         } else if let next, StandardError.isTerminal {
             StandardError.line("There are more: --after \(next)")
         }
-    }
-
-    /// `--select` gives null for a member that is missing, and so for one that is misspelt.
-    private func noteNullMembers(in entities: [ListedEntity]) {
-        guard !select.isEmpty, !output.json else { return }
-        let states = entities.compactMap { try? JSON.decode([String: JSONText].self, from: $0.state?.bytes ?? []) }
-        let names = states.first?.keys.filter { name in states.allSatisfy { $0[name]?.description == "null" } } ?? []
-        guard !names.isEmpty else { return }
-        StandardError.line(
-            "--select: null in each state so far: \(Printable.text(names.sorted().joined(separator: ", "))). "
-                + "A list without --select shows the members.")
     }
 
     /// A column for each member. Any state may add one, so the header needs the whole list.
@@ -304,8 +288,8 @@ struct FilterOptions: ParsableArguments {
         name: .customLong("where"),
         help: ArgumentHelp(
             """
-            Include only entities that match this SQLite condition. It can use `id`, `revision`, `state` and the \
-            state's fields.
+            Include only entities that match this condition. It can use `id`, `tag`, `revision` and the state's \
+            fields.
             """,
             valueName: "expression"))
     var condition: String?
@@ -320,11 +304,6 @@ struct FilterOptions: ParsableArguments {
             valueName: "name=value"),
         transform: ExpressionArgument.init)
     var parameters: [ExpressionArgument] = []
-
-    func noteDoubt(_ output: OutputOptions) {
-        guard let condition, CheckedExpression(condition).text.mayMeanList else { return }
-        StandardError.note(ExpressionText.listAdvice, asJSON: output.json)
-    }
 
     /// The options that are given.
     var query: ListQuery {

@@ -11,7 +11,7 @@ struct ExpressionArgument {
         let parts = argument.utf8.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
         let isJSON = parts[0].last == UInt8(ascii: ":")
         name = String(decoding: parts[0].dropLast(isJSON ? 1 : 0), as: UTF8.self)
-        guard parts.count == 2, ExpressionText.isName(name) else {
+        guard parts.count == 2, name.isExpressionName else {
             throw ValidationError("write name=value for a string, or name:=value for JSON, as in limit:=10.")
         }
         json = isJSON ? Array(parts[1]) : JSONValue.string(String(decoding: parts[1], as: UTF8.self)).serialized()

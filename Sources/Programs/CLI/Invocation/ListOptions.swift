@@ -8,7 +8,7 @@ struct ListOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             """
-            Sort by a field or an SQLite expression; add desc to reverse the order. Sorting requires a --limit of \
+            Sort by a field or an expression; add desc to reverse the order. Sorting requires a --limit of \
             1,024 at most.
             """,
             valueName: "value"))

@@ -18,11 +18,7 @@ extension JournalReader {
     {
         var page = EntityPage(entities: [], next: nil)
         let evaluator: RowEvaluator?
-        do throws(ConditionError) {
-            let text = selection.condition.isEmpty ? "true" : selection.condition
-            let condition = try RowCondition(text, among: selection.stateMembers)
-            evaluator = condition.readsOnlyID ? try RowEvaluator(condition) : nil
-        } catch { return .failure(error) }
+        do throws(ConditionError) { evaluator = try RowEvaluator(ofIDsIn: selection) } catch { return .failure(error) }
         guard let evaluator else { return .success(page) }
         var cursor: LogIndex? = LogIndex(min(UInt64(String(decoding: selection.after, as: UTF8.self)) ?? 0, 1 << 62))
         var seen: Set<[UInt8]> = []
