@@ -6,8 +6,12 @@ import Testing
 
 @Suite(.queued) struct SpreadsheetTests {
     @Test func `numbers and ordinary texts are plain cells`() {
-        let row = Spreadsheet.row(["acme:2026-12", -5, 2.5, .null, true, "a,\"b\"", [1, 2], "a\n\u{1B}"])
-        #expect(row == #""acme:2026-12","-5",2.5,,true,"a,""b""","[1,2]","a\u000a\u001b""#)
+        let row = Spreadsheet.row(["acme:2026-12", -5, 2.5, .null, true, "a,\"b\"", [1, 2]])
+        #expect(row == #""acme:2026-12","-5",2.5,,true,"a,""b""","[1,2]""#)
+    }
+
+    @Test func `a control character is a term of a formula, so that the text keeps it`() {
+        #expect(Spreadsheet.row(["a\r\u{200F}"]) == #""=""a""&CHAR(13)&""""&UNICHAR(8207)&""""""#)
     }
 
     @Test(arguments: [

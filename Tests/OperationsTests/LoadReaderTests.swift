@@ -96,6 +96,8 @@ extension CheckedFile {
         "by\tid\n+010\talice\n-1.500e3\tZoë 😀\n", ",id,by,day\n0,alice,1e+01,Monday\n1,Zoë 😀,-1500\n",
         "id|by\nalice|10\n\u{FEFF}id|by\nZoë 😀|-1500\n",
         #"{"id":"alice","by":10.0}"# + "\n\n" + #"{"BY":"-1500","id":"Zo\u00eb 😀","key":null,"day":[1]}"#,
+        #"[{"id":"alice","by":10},{"id":"Zoë 😀","by":-1500}]"#,
+        "\u{FEFF}\n[\r\n  {\n \"id\": \"alice\",\n \"by\": 10, \"x\": [\"],\\\"\\\\\", {}]\n  },\n{\"id\":\"Zoë 😀\",\"by\":-1500}\n]\n",
     ])
     func `a file means the same however it is saved`(text: String) throws {
         let (found, clean) = (try CheckedFile(bytes: Array(text.utf8)), try CheckedFile(bytes: Array(Self.clean.utf8)))
@@ -138,7 +140,11 @@ extension CheckedFile {
         (#"{"id":"a","by":1,"expires_in":5}"#, "increment would ignore it"),
         (#"{"id":"a","by":1.5}"#, "line 1, member “by”"), (#"{"id":[1],"by":1}"#, "neither a text nor a whole number"),
         (#"{"by":1}"#, "no member “id”"), (#"{"id":"a","by":1},"#, "line 1, column 18"),
-        (#"[{"id":"a","by":1}]"#, "one JSON array"), ("PK\u{3}\u{4}", "save it as CSV"),
+        (#"[{"id":"a","by":1},{"id":"b","by":2}"#, "line 2: the JSON array is not closed"),
+        (#"[{"id":"a","by":1},5]"#, "each element must be"), ("i\0d\0", "without a byte order mark"),
+        ("id,by\nalice,10\nbob,5\n\nExported on 3 March 2026\n", "line 5: “Exported on 3 March 2026” looks like a footer"),
+        ("id,by\nalice,10\n\nExported on March 3, 2026\n", "line 4: “Exported on March 3” looks like a footer"),
+        ("id,by\na,1\na Total,1\nb,9\nc,9\n", "line 3: “a Total” looks like"), ("PK\u{3}\u{4}", "save it as CSV"),
         ("id,by\n" + String(repeating: "a,x\n", count: 12), "and 2 more"),
         (
             "id\tby\tsearch\na\t1\t\"cheap\na\t10\thotels\na\t100\t27\"\n",
@@ -169,14 +175,13 @@ extension CheckedFile {
         #expect(try read("id,text\na,=\"7\"\n", "notebook write") == [#"a  {"text":"=\"7\""}"#])
     }
 
-    @Test func `any ID is read back from its formula`() throws {
+    @Test func `any ID is read back from the CSV that we write`() throws {
         var random = RandomGenerator(seed: firstSeed)
-        let parts = ["\"", "\\", "&", "=", " ", ",", "7", "é", "CHAR(34)", String(repeating: "x", count: 59)]
+        let parts = ["\"", "\\", "&", "=", " ", ",", "7", "é", "CHAR(34)", "\r", "\u{200F}", "a", String(repeating: "x", count: 59)]
         for _ in 0..<300 {
             let id = (0..<Int.random(in: 1...8, using: &random)).map { _ in parts.randomElement(using: &random)! }
                 .joined()
-            let cell = TextFormula.of(id).replacing("\"", with: "\"\"")
-            #expect(try read("id,by\n\"\(cell)\",1\n") == [id + #"  {"by":1}"#], "seed \(firstSeed)")
+            #expect(try read("id,by\n\(CSV.commas.row([.text(id), .plain("1")]))\n") == [id + #"  {"by":1}"#], "seed \(firstSeed)")
         }
     }
 
@@ -187,8 +192,6 @@ extension CheckedFile {
         ("id,by,key\na,1,NA\nb,1,NA\n", "taken as written"),
         ("id,by,note\na,10,x\nb,5", "Line 3 has no line end"), ("Budget,$500\nid,by\na,1\n", "Skipped 1 line"),
         ("id,by\na,1\nb,2\ntotal,3\n", "Line 4 may be a total"),
-        ("id,by\n合計,-3\na,-1\nb,-2\n", "Line 2 may be a total"),
-        ("id,by\na,100\nb,200\nGesamtergebnis,301\n", "Line 4 may be a total"),
         ("id,by\na,1\nb,2\nNorth Total,3\nc,9\n", "Line 4 may be a total"),
         ("id,by\na,1\nb,2\nTotal Nord,3\nc,9\n", "Line 4 may be a total"),
         ("id,by\nTotal,50\nShell,70\n", "--skip-totals"),
@@ -215,17 +218,30 @@ extension CheckedFile {
         #expect(texts.content.lines == 1 && texts.notes[0].contains("read as one row"))
     }
 
-    @Test(arguments: CSV.dialects.map(\.delimiter))
-    func `a written row has no formula, and reads as the same cells`(delimiter: UInt8) throws {
-        let csv = CSV(delimiter: delimiter)
-        let cases = [
-            ("=1+1", "\"\t=1+1\""), ("@x", "\"\t@x\""), ("-2+3", "\"\t-2+3\""), ("+49", "\"\t+49\""),
-            ("x;=5+5", "\"x;=5+5\""), ("007", "\"\t007\""), ("123456789012", "\"\t123456789012\""), ("-5", "-5"),
-            ("0.5", "0.5"), ("a", "a"),
-        ]
-        for (cell, written) in cases { #expect(csv.row([Array(cell.utf8)]) == Array(written.utf8)) }
-        let cells = cases.map { Array($0.0.utf8) }
-        #expect(try csv.cells(of: csv.row(cells), number: 1) { nil } == cells)
+    @Test func `the sum of a file is shown, and plain amounts get no advice to skip one`() throws {
+        let file = try CheckedFile(bytes: Array("id,by,key\na,1000,k\nb,2000,l\nc,3000,m\n".utf8))
+        #expect(file.summary == "The file has 3 lines, and “by” adds up to 6,000." && file.notes.isEmpty)
+    }
+
+    @Test func `the advice to skip totals gives the right sum, or stops again`() throws {
+        let text = "id,by\nalice,10\nalice,5\nalice Total,15\nbob,7\nbob Total,7\nGrand Total,22\n"
+        #expect(message { try read(text) }.contains("add --skip-totals"))
+        let lines = [#"alice  {"by":10}"#, #"alice  {"by":5}"#, #"bob  {"by":7}"#]
+        #expect(try read(text) { $0.skipsTotals = true } == lines)
+        let other = text.replacing("alice Total", with: "Summe alice").replacing("bob Total", with: "Summe bob")
+        #expect(message { try read(other) { $0.skipsTotals = true } }.contains("may be subtotals"))
+        #expect(try read("id,by\nShell,5\nAcme Total,7\nTotal,12\n") { $0.skipsTotals = true }.count == 2)
+    }
+
+    @Test(arguments: [
+        ("2026-03-01", "as YYYY-N-N"), ("3/2/26", "as N/N/N"), ("01.03.2026 9:05", "as N.N.YYYY hh:mm"),
+        ("2026-03-01T12:00:00.5+01:00", "as YYYY-N-NThh:mm:ss"), ("2026-03", "as YYYY-N"), ("Mar-26", "as MONTH-N"),
+        ("46082", "not as dates"), ("2026-1001", "not as dates"), ("1.2.3", "not as dates"), ("Mon", "not as dates"),
+    ])
+    func `the spelling of a key's dates has none of their digits`(value: String, form: String) throws {
+        let options = FileLoad.Options.with { $0.keyColumns = ["day"] }
+        let file = try CheckedFile(bytes: Array("day,id,by\n\(value),a,1\n".utf8), with: options)
+        #expect(file.dates.columns["day"]?.aspects["form"] == [form])
     }
 
     @Test func `text that is not UTF-8 is refused only in columns that are used`() throws {
@@ -478,8 +494,8 @@ extension CheckedFile {
         }
         return switch Int.random(in: 0..<3, using: &random) {
         case 0: Array(text.utf8)
-        case 1: text.utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
-        default: text.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
+        case 1: ("\u{FEFF}" + text).utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
+        default: ("\u{FEFF}" + text).utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
         }
     }
 

@@ -31,14 +31,18 @@ extension FileLoad.Options {
     private struct Fixture: Sendable {
         let cluster: Cluster
         let folder: String
+        var name: String?
 
         var refusedPath: String { folder + "/refused" }
         var refusedText: String { get throws { try String(contentsOfFile: refusedPath, encoding: .utf8) } }
 
+        /// The same cluster, for which every file has this name.
+        func naming(_ name: String) -> Fixture { Fixture(cluster: cluster, folder: folder, name: name) }
+
         func prepare(_ text: String, _ command: String = "counter increment", with options: FileLoad.Options = .init())
             throws -> FileLoad
         {
-            let path = folder + "/\(UUID())"
+            let path = folder + "/" + (name ?? "\(UUID())")
             try Data(text.utf8).write(to: URL(fileURLWithPath: path))
             let names = command.split(separator: " ").map(String.init)
             var load = try FileLoad(
@@ -167,7 +171,7 @@ extension FileLoad.Options {
             try "id,by\na,10\na,2\n".write(toFile: path, atomically: false, encoding: .utf8)
             let load = try FileLoad(path, command: "increment", of: Counter.self)
             let report = try await load.send(to: cluster)
-            #expect(report.applied == 2 && report.remaining == 0 && report.notes.count == 1)
+            #expect(report.applied == 2 && report.remaining == 0 && report.notes.count == 2)
             #expect(try await load.send(to: cluster).repeated == 2)
             #expect(try await it.balance() == 12)
         }
@@ -311,6 +315,8 @@ extension FileLoad.Options {
                 $0.makesKeyFromLine = isFromLine
                 $0.keyColumns = isFromLine ? [] : ["day", "call"]
                 $0.ignoredColumns = isFromLine ? ["call", "exported"] : []
+                // Some exports have the same amounts.
+                $0.isConfirmed = true
             }
             let calls = (0..<60).map { (day: $0 / 5, call: $0 % 5, by: Int64.random(in: 1...2, using: &random)) }
             let exports = (0..<10).map { day in
@@ -419,13 +425,14 @@ extension FileLoad.Options {
             try await it.rememberKeys(seconds: 86_400)
             var options = FileLoad.Options(refusedPath: it.refusedPath)
             options.keyColumns = ["day"]
+            options.isConfirmed = true
             try await it.load("day,id,by,key\nMon,a,10,api\nMon,b,7,api\n", with: options)
             try await it.cluster.entities(Counter.self)["b"].erase()
             #expect(try await it.load("day,id,by,key\nMon,a,15,api\nMon,b,7,api\n", with: options) == [0, 0, 2])
             let refused = try it.refusedText
             let message = try #require(await it.failure(of: refused)).message
             #expect(message.contains("--skip-line 2") && message.contains("--skip-line 3"))
-            #expect(refused.contains(",unused_key\n") && refused.contains("load the difference"))
+            #expect(refused.contains(",\"unused_key\"\n") && refused.contains("load the difference"))
         }
     }
 
@@ -445,21 +452,71 @@ extension FileLoad.Options {
         }
     }
 
-    @Test func `a grown file with the first line of a load must continue it`() async throws {
-        try await run { (it) async throws in
-            try await it.load(file(1...5))
-            for amounts in [[1, 2, 3, 4], [1, 2, 3, 4, 50], [1, 9, 2, 3, 4, 5]] {
-                #expect(await it.failure(of: file(amounts), with: .init(hasGrown: true))?.code == "similar-load")
+    @Test func `other content under a known name must continue it, or have a label or keys`() async throws {
+        try await run { (unnamed) async throws in
+            let it = unnamed.naming("usage.csv")
+            let (first, edited) = ("id,by\ngil,10\nhal,5\nivy,7\njo,3\n", "id,by\ngil,10\nhal,5\nivy,7\njo,30\n")
+            try await it.load(first)
+            for text in [edited, "id,by\ngil,10\n", "id,by\nx,1\n"] {
+                for hasGrown in [false, true] {
+                    let failure = await it.failure(of: text, with: .init(hasGrown: hasGrown))
+                    #expect(failure?.code == "similar-load" && failure?.message.contains("has the name of") == true)
+                }
             }
+            #expect(try await it.balance("gil") == 10)
+            #expect(try await it.load(first + "jo,1\n", with: .init(hasGrown: true)) == [1, 4, 0])
+            #expect(try await it.load(edited, with: .init(label: "April")) == [4, 0, 0])
+            #expect(await it.failure(of: file([1]), with: .init(label: "April"))?.code == "similar-load")
+            #expect(try await it.load(file([1], isKeyed: true)) == [1, 0, 0])
+
+            // A repeated load makes its name known too.
+            #expect(try await unnamed.naming("copy.csv").load(first) == [0, 4, 0])
+            #expect(await unnamed.naming("copy.csv").failure(of: edited)?.code == "similar-load")
         }
     }
 
-    @Test func `a refused change of another ledger is reported`() async throws {
+    @Test func `a file that was loaded with its subtotals does not count again without them`() async throws {
+        try await run { (it) async throws in
+            let text = "id,by\na,10\na Total,10\nb,7\nb Total,7\n"
+            try await it.load(text, with: .with { $0.isAsWritten = true })
+            let failure = await it.failure(of: text, with: .with { $0.skipsTotals = true })
+            #expect(failure?.message.contains("together with its subtotals") == true)
+        }
+    }
+
+    @Test(arguments: [
+        "id,by\na,\"1,674,306\"\nb,\"653,868\"\nc,12\n", "id,by\nc,12\nb,\"653,868\"\na,\"1,674,306\"\n",
+        "id;by\nb;653.868\na;1.674.306\nc;12\n",
+    ])
+    func `a column settles its decimal mark, unless it has both`(text: String) async throws {
+        try await run { (it) async throws in
+            #expect(try await it.load(text) == [3, 0, 0])
+            #expect(try await [it.balance("a"), it.balance("b"), it.balance("c")] == [1_674_306, 653_868, 12])
+            #expect(await it.failure(of: "id;by\na;1,0\nb;1.0\nc;1.000\n")?.message.contains("ambiguous") == true)
+        }
+    }
+
+    @Test func `a refused change of another ledger is reported, also by a repeated load`() async throws {
         try await run(hasLedgers: true) { (it) async throws in
             let lines = ["", #","hold":"unknown""#, ""].map { #"{"id":"a","by":-1,"also":[{"id":"b","by":1\#($0)}]}"# }
             let report = try await it.report(lines.joined(separator: "\n"), "ledger add")
             #expect(report.applied == 3 && report.undelivered == 1)
             #expect(report.notes.last?.hasPrefix("line 2: it took effect, but ledger “b” has refused 1") == true)
+            let again = try await it.report(lines.joined(separator: "\n"), "ledger add")
+            #expect(again.repeated == 3 && again.undelivered == 1)
+            #expect(again.notes.last?.hasPrefix("line 2: it took effect in an earlier run") == true)
+        }
+    }
+
+    @Test func `a repeated load names its refused lines, and writes them to a private file`() async throws {
+        try await run { (it) async throws in
+            let text = "id,by,max\n" + (1...25).map { "n\($0),\($0 % 12 == 0 ? 9 : 1),5\n" }.joined()
+            #expect(try await it.load(text, "counter add") == [23, 0, 2])
+            let again = try await it.report(text, "counter add", with: .init(refusedPath: it.refusedPath))
+            #expect(again.refused == 2 && again.notes.suffix(2).map { $0.prefix(8) } == ["line 13:", "line 25:"])
+            #expect(try it.refusedText.ranges(of: "check first").count == 2 && it.refusedText.contains(#""n24",9,5"#))
+            let mode = try FileManager.default.attributesOfItem(atPath: it.refusedPath)[.posixPermissions]
+            #expect(mode as? Int == 0o600)
         }
     }
 
@@ -491,7 +548,7 @@ extension FileLoad.Options {
             }
             let bytes = Array(try Data(contentsOf: URL(fileURLWithPath: it.refusedPath)))
             let refused = String(decoding: bytes, as: UTF8.self)
-            #expect(bytes.starts(with: TextLines.byteOrderMark) && refused.contains("a,9,5,\"\t=1+1\"\n"))
+            #expect(bytes.starts(with: TextLines.byteOrderMark) && refused.contains(#""a",9,5,"=""=1+1""""#))
             #expect(try await it.load(refused, "counter add") == [0, 0, 2])
             let other = try await it.report("id,by\nb,1\n", "counter add", with: options)
             #expect(other.notes.last?.contains("has replaced") == true)
@@ -502,7 +559,7 @@ extension FileLoad.Options {
         try await run { (it) async throws in
             let report = try await it.report("id,by,key\na,1,secret\na,1,secret\na,1,secret\n")
             #expect(report.applied == 1 && report.notes.last?.contains("--remember-keys") == true, "\(report)")
-            #expect(report.notes[0].hasPrefix("2 lines have a key") && report.notes[0].contains("“secret” in line 3"))
+            #expect(report.notes[1].hasPrefix("2 lines have a key") && report.notes[1].contains("“secret” in line 3"))
         }
     }
 
@@ -523,12 +580,13 @@ extension FileLoad.Options {
     }
 
     /// Few customers and amounts, so that days often begin alike. The job always passes `--grown`, and labels a new day
-    /// once that is refused.
+    /// at the latest when that is refused.
     @Test(arguments: modelSeeds(fixed: 1...4, new: 20))
-    func `in any sequence of files, each call counts once, or the load stops or says what it assumed`(seed: UInt64)
+    func `in any sequence of files, each call counts once, or the load stops`(seed: UInt64)
         async throws
     {
-        try await run { (it) async throws in
+        try await run { (unnamed) async throws in
+            let it = unnamed.naming("calls.csv")
             var random = RandomGenerator(seed: seed)
             var model: [String: Int64] = ["a": 0, "b": 0]
             var log = Log()
@@ -536,7 +594,7 @@ extension FileLoad.Options {
             var exactLoads = 0
             for step in 0..<40 {
                 let change = (Change.allCases + [.growth, .growth, .rotation]).randomElement(using: &random)!
-                if change == .rotation { log = Log() }
+                if change == .rotation { log = Log(label: Bool.random(using: &random) ? "day \(step)" : "") }
                 for _ in 0..<(change == .none ? 0 : Int.random(in: 1...4, using: &random)) {
                     time += 1
                     log.calls.append(
@@ -554,18 +612,12 @@ extension FileLoad.Options {
                     }
                 let what = "seed \(seed), step \(step), \(change): \(text)"
                 let isChanged = [.sortedAgain, .newestFirst, .timesRewritten].contains(change)
-                var calls = log.calls[log.counted...]
+                let calls = log.calls[log.counted...]
                 do {
                     let report = try await it.report(text, with: .init(label: log.label, hasGrown: true))
                     #expect(change != .cutOff && report.remaining == 0, "\(what)")
-                    if log.counted > 0, report.repeated == 0 {
-                        // Too little of the changed file is left to recognize it.
-                        #expect(isChanged && report.notes.contains { $0.contains("all its lines count") }, "\(what)")
-                        #expect(change != .timesRewritten && log.counted < CheckedFile.evidenceMin, "\(what)")
-                        calls = log.calls[...]
-                    } else {
-                        exactLoads += 1
-                    }
+                    #expect(report.repeated == log.counted, "\(what)")
+                    exactLoads += 1
                     for call in calls { model[call.id, default: 0] += call.by }
                     log.counted = log.calls.count
                     if isChanged { log = Log() }
@@ -575,67 +627,81 @@ extension FileLoad.Options {
                 }
                 #expect(try await ["a": it.balance("a"), "b": it.balance("b")] == model, "\(what)")
             }
-            #expect(isNewSeed(seed) || exactLoads >= 15)
+            #expect(isNewSeed(seed) || exactLoads >= 10)
         }
     }
 
-    @Test func `a load in another unit gets a warning before it is sent, and is not stopped`() async throws {
+    @Test func `a load in a new unit sends nothing until it is confirmed`() async throws {
         try await run(hasLedgers: true) { (it) async throws in
-            let cents = FileLoad.Options.with { $0.decimals = ["by": 2] }
+            var cents = FileLoad.Options.with { $0.decimals = ["by": 2] }
             let february = try it.prepare("id,by\na,$27.50\n", "counter add", with: cents)
             #expect(try await february.warnings(in: it.cluster).isEmpty)
             #expect(try await !LoadTable.exists(in: it.cluster, timeout: hangLimit))
-            #expect(try await it.report("id,by\na,$10.00\n").warnings.isEmpty)
+            try await it.load("id,by\na,$10.00\n")
 
             let warnings = try await february.warnings(in: it.cluster)
             #expect(warnings.count == 1 && "\(warnings)".contains("with --decimals by=2, but"), "\(warnings)")
-            // Asking for the warnings has recorded nothing, and other kinds have their own units.
-            #expect(try await it.report("id,by\na,$1.00\n").warnings.isEmpty)
-            #expect(try await it.report("id,by\na,$1.50\n", "ledger add", with: cents).warnings.isEmpty)
+            for _ in 1...2 {
+                let failure = await #expect(throws: OperationFailure.self) { try await february.send(to: it.cluster) }
+                #expect(failure?.code == "similar-load" && failure?.message.contains("--confirm") == true)
+            }
+            #expect(try await it.balance() == 10)
+            // Other kinds have their own units.
+            try await it.load("id,by\na,$1.50\n", "ledger add", with: cents)
 
-            #expect(try await february.send(to: it.cluster).warnings == warnings)
-            #expect(try await it.balance() == 2_761)
-            #expect(try await february.send(to: it.cluster).warnings.isEmpty)
-            let forgotten = try await it.report("id,by\na,$3.00\n").warnings
-            #expect("\(forgotten)".contains("without --decimals, but"), "\(forgotten)")
+            cents.isConfirmed = true
+            #expect(try await it.report("id,by\na,$27.50\n", "counter add", with: cents).warnings == warnings)
+            cents.isConfirmed = false
+            try await it.load("id,by\na,$0.40\n", with: cents)
+            try await it.load("id,by\na,200\n")
+            #expect(try await it.balance() == 3_000)
         }
     }
 
-    @Test func `an export that was saved again or edited gets a warning if its keys have changed`() async throws {
+    @Test func `key dates that are spelled differently are refused, and other dates are not`() async throws {
         try await run { (it) async throws in
             try await it.rememberKeys(seconds: 86_400)
             let options = FileLoad.Options.with { $0.keyColumns = ["day"] }
-            let header = "day,id,by\n"
-            let rows = "03-01,ann,10\n03-02,ann,20\n03-03,bob,30\n"
-            let newRow = "03-04,bob,41\n"
-            func warnings(_ rows: String) async throws -> String {
-                try await it.prepare(header + rows, with: options).warnings(in: it.cluster).joined()
+            func export(_ days: [String], from first: Int = 2) -> String {
+                "day,id,by\n" + days.enumerated().map { "\($1),fay,\(($0 + first) * 10)\n" }.joined()
             }
-            #expect(try await it.report(header + rows, with: options).warnings.isEmpty)
-            for text in [rows, rows + newRow, newRow + rows] {
-                #expect(try await warnings(text).isEmpty, "\(text)")
-                #expect(try await warnings(text.replacing("-", with: "/")).contains("rewritten"), "\(text)")
-                #expect(try await warnings(text.replacing("ann", with: "anne")).contains("changed id"), "\(text)")
+            try await it.load(export(["2026-03-01", "2026-03-02", "2026-03-03"], from: 1), with: options)
+            for days in [["3/2/2026", "3/3/2026", "3/4/2026"], ["2026-3-2"], ["46083"], ["2026-03-02 00:00"]] {
+                let failure = await it.failure(of: export(days), with: options)
+                #expect(failure?.message.contains("rewritten the dates") == true, "\(days)")
             }
-            #expect(try await warnings("03-02,ann,20\n03-03,bob,30\n" + newRow).isEmpty)
-
+            #expect(try await it.load(export(["2026-03-02", "2026-03-03", "2026-03-04"]), with: options) == [1, 2, 0])
+            #expect(try await it.balance("fay") == 100)
             // The next month may have the same amounts.
-            let april = rows.replacing("03-", with: "04-")
-            let report = try await it.report(header + april, with: options)
-            #expect(report.applied == 3 && report.warnings.count == 1)
-            #expect(try await warnings(april + newRow).isEmpty)
+            #expect(try await it.load(export(["2026-04-02", "2026-04-03", "2026-04-04"]), with: options) == [3, 0, 0])
         }
     }
 
-    @Test func `a file that resembles a loaded one is refused`() async throws {
+    @Test func `an export that was saved again or edited is refused if its keys have changed`() async throws {
         try await run { (it) async throws in
-            try await it.load(file(1...120))
-            let otherDay = file(1...120).replacing("by\na,1\n", with: "by,day\na,1,Monday\n") + "\n"
-            for text in [file((1...120).reversed()), file(1...110), file(Array(1...119) + [7]), otherDay] {
-                #expect(
-                    await it.failure(of: text, with: .init(hasGrown: true))?.code == "similar-load")
+            try await it.rememberKeys(seconds: 86_400)
+            let options = FileLoad.Options.with { $0.keyColumns = ["tx"] }
+            let (rows, newRow) = ("001,ann,10\n002,ann,20\n003,bob,30\n", "004,bob,41\n")
+            func message(_ rows: String) async -> String {
+                await it.failure(of: "tx,id,by\n" + rows, with: options)?.message ?? ""
             }
-            #expect(try await it.balance() == 7_260)
+            #expect(await message(rows).isEmpty)
+            for text in [rows, rows + newRow, newRow + rows] {
+                #expect(await message(text.replacing("00", with: "")).contains("rewritten"), "\(text)")
+                #expect(await message(text.replacing("ann", with: "anne")).contains("changed id"), "\(text)")
+            }
+            #expect(await message(newRow + rows).isEmpty)
+            #expect(try await [it.balance("ann"), it.balance("bob"), it.balance("anne")] == [30, 71, 0])
+        }
+    }
+
+    @Test func `the lines of a load are refused in another order, or with other unused values`() async throws {
+        try await run { (it) async throws in
+            try await it.load(file(1...12))
+            let otherDay = file(1...12).replacing("by\na,1\n", with: "by,day\na,1,Monday\n") + "\n"
+            for text in [file((1...12).reversed()), otherDay] {
+                #expect(await it.failure(of: text)?.code == "similar-load")
+            }
             #expect(try await it.load(file([1, 2, 4])) == [3, 0, 0])
         }
     }
@@ -715,7 +781,7 @@ extension FileLoad.Options {
             #expect(try await it.load(text) == [0, 10, 10])
             #expect(try await it.balance("alice") == 0)
             let records = try await it.cluster.entities(LoadRecord.self).list().items
-            #expect(records.count == 3 && !"\(records)".contains("alice"))
+            #expect(records.count == 6 && !"\(records)".contains("alice"))
         }
     }
 

@@ -15,7 +15,7 @@ package enum Printable {
             .joined()
     }
 
-    private static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool) -> Bool {
+    package static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool = false) -> Bool {
         switch scalar.value {
         case 0x09, 0x0A: !keepsLines
         // Control characters: C0, DEL, C1.

@@ -2,7 +2,7 @@
 /// spreadsheets add and remove quotes when they save.
 ///
 /// Written here because SwiftCSV reads the whole file into one string, and reports no line numbers.
-struct CSV: Hashable {
+package struct CSV: Hashable, Sendable {
     let delimiter: UInt8
 
     static let dialects = ",;\t|".utf8.map(CSV.init)
@@ -62,32 +62,5 @@ struct CSV: Hashable {
     /// The cells of one line if quotes had no meaning.
     func plainCells(of line: [UInt8]) -> [[UInt8]] {
         line.split(separator: delimiter, omittingEmptySubsequences: false).map { Array($0).trimmed }
-    }
-
-    /// A row, without a line end, that spreadsheets can open safely and that reads as the same cells.
-    ///
-    /// A cell that they would run as a formula or change as a number gets a tab in front, which makes it text.
-    /// - SeeAlso: https://owasp.org/www-community/attacks/CSV_Injection
-    func row(_ cells: [[UInt8]]) -> [UInt8] {
-        let written = cells.map { cell -> [UInt8] in
-            let text = Self.needsTab(cell) ? [UInt8(ascii: "\t")] + cell : cell
-            // The spreadsheet may split at another delimiter than the file's.
-            guard text.contains(where: Self.needQuotes.contains) else { return text }
-            return [.quote] + text.flatMap { $0 == .quote ? [$0, $0] : [$0] } + [.quote]
-        }
-        return Array(written.joined(separator: [delimiter]))
-    }
-
-    private static let needQuotes = dialects.map(\.delimiter) + [.quote, .lineFeed, .carriageReturn]
-    /// Spreadsheets round longer numbers when they save them.
-    private static let digitsMax = 11
-
-    private static func needsTab(_ cell: [UInt8]) -> Bool {
-        guard let first = cell.first else { return false }
-        let unsigned = cell.dropFirst(first == UInt8(ascii: "-") ? 1 : 0)
-        let isNumber = !unsigned.isEmpty && unsigned.allSatisfy { $0.isDigit || $0 == UInt8(ascii: ".") }
-        guard isNumber else { return "=+-@".utf8.contains(first) }
-        let whole = unsigned.prefix(while: \.isDigit)
-        return whole.count > digitsMax || (whole.count > 1 && whole.first == UInt8(ascii: "0"))
     }
 }

@@ -8,9 +8,13 @@ import HoldfastPrimitives
 /// The hashes are stored in clusters for good, so how they are computed must never change.
 struct CheckedFile: Sendable {
     let name: String
+    /// The name by which the cluster tells its versions from other files; nil if it has none.
+    var knownAs: String?
     let target: LoadTarget
     /// Of the kind, the command, the label, and the lines in any order.
     let id: String
+    /// The ID that it has with the subtotals that were skipped; nil if there are none.
+    let idWithSubtotals: String?
     /// The hashes that it would have without keys.
     let plain: LineHashes
     let content: LoadRecord.Content
@@ -26,13 +30,15 @@ struct CheckedFile: Sendable {
     let linesForEvidence: Int?
     /// What was skipped or assumed, for people.
     let notes: [String]
+    /// The number of lines and their sum, for people.
+    let summary: String
+    let dates: DateSpelling
     /// The value of `--decimals`, or 0, for each field of the file that may be an amount, by its lowercase name.
     let decimals: [String: Int]
     /// If keys are made, element `n` has the sums of the first `n` lines.
     let runningSums: [LineSums]
 
-    static let openingLines = 100
-    /// Files that begin with so many different commands in the same order do not do so by chance.
+    /// Files that share so many different commands do not do so by chance.
     static let evidenceMin = 3
     /// At most so many lines are in memory, and in doubt after a crash.
     private static let stepLines = 10_000
@@ -42,10 +48,12 @@ struct CheckedFile: Sendable {
     /// - Parameters:
     ///   - keep: gets each line, and the hashes of the lines up to it.
     ///   - progress: gets the bytes read.
+    ///   - settle: if the file has flaws, gets the decimal marks with which another reading may have none.
     /// - Throws: `malformed`, with the first flaws.
     init(
         _ lines: TextLines, name: String, target: LoadTarget, keepsSource: Bool,
-        progress: (Int64) -> Void = { _ in }, keep: (LoadLine, LineHashes) throws -> Void
+        progress: (Int64) -> Void = { _ in }, keep: (LoadLine, LineHashes) throws -> Void,
+        settle: ([String: Character]) -> Void = { _ in }
     ) throws {
         var reader: LoadReader
         do { reader = try LoadReader(lines, target: target, keepsSource: keepsSource) } catch let flaw as FileFlaw {
@@ -69,10 +77,16 @@ struct CheckedFile: Sendable {
                 if flaw.isFinal { break }
             }
         }
-        guard reader.findings.flawCount == 0 else { throw reader.findings.failure(of: name) }
+        guard reader.findings.flawCount == 0 else {
+            settle(tally.values.settledMarks)
+            var failure = reader.findings.failure(of: name)
+            if reader.lines.isArray == true { failure.message += "\n" + LoadReader.arrayNote }
+            throw failure
+        }
         self.name = name
         self.target = target
         id = tally.hashes.id
+        idWithSubtotals = reader.subtotals.order == 0 ? nil : tally.hashes.id(with: reader.subtotals)
         plain = tally.plainHashes
         let opening: Opening =
             if target.options.makesKeys {
@@ -80,7 +94,7 @@ struct CheckedFile: Sendable {
                     series: target.series, columns: target.keyColumns(in: reader.allColumns),
                     plainID: tally.plainHashes.id)
             } else {
-                .lines(hundred: tally.opening.map(hexadecimal), firstUnused: hexadecimal(tally.firstUnused))
+                .lines(firstUnused: hexadecimal(tally.firstUnused))
             }
         content = LoadRecord.Content(
             lines: tally.count, head: hexadecimal(tally.head), opening: opening.text,
@@ -92,6 +106,9 @@ struct CheckedFile: Sendable {
         isCorrection = reader.hasMarks
         linesForEvidence = tally.linesForEvidence
         notes = reader.findings.notes
+        let sum = tally.sum.map { ", and “\(Printable.text($0.name))” adds up to \(grouped($0.value))" }
+        summary = "The file has \(counted(tally.count, "line"))\(sum ?? "")."
+        dates = tally.dates
         let amounts = reader.allColumns.filter(\.role.mayHaveAmount)
         decimals = Dictionary(amounts.map { ($0.name.lowercased(), $0.decimals ?? 0) }, uniquingKeysWith: max)
         runningSums = tally.runningSums
@@ -99,6 +116,9 @@ struct CheckedFile: Sendable {
 }
 
 extension LoadTarget {
+    /// For the hashes of a load's lines.
+    var seed: UInt64 { Checksum.xxh64(Array("\(kind) \(command) \(options.label)".utf8)) }
+
     /// The same for all loads whose keys, if made, may meet.
     var series: String { hexadecimal(Checksum.xxh64(Array("\(kind) \(command)".utf8))) }
 
@@ -131,17 +151,15 @@ struct LineHashes: Sendable {
     /// The id of a load of these lines.
     var id: String { hexadecimal(sum.0) + hexadecimal(sum.1) }
 
-    fileprivate mutating func add(_ parsed: ParsedLine, seed: UInt64) {
+    /// The id of a load of these lines and the others.
+    func id(with others: LineHashes) -> String { LineHashes(sum: (sum.0 &+ others.sum.0, sum.1 &+ others.sum.1)).id }
+
+    mutating func add(_ parsed: ParsedLine, seed: UInt64) {
         let meaning = parsed.meaning
         sum.0 &+= Checksum.xxh64(meaning, seed: seed)
         sum.1 &+= Checksum.xxh64(meaning, seed: ~seed)
         order = Checksum.xxh64(meaning, seed: order ^ seed)
         unused &+= parsed.unused
-    }
-
-    /// Those of the lines after the first ones. Their `order` cannot be computed, and is 0.
-    func dropping(_ first: LineHashes) -> LineHashes {
-        LineHashes(sum: (sum.0 &- first.sum.0, sum.1 &- first.sum.1), unused: unused &- first.unused)
     }
 }
 
@@ -156,18 +174,20 @@ private struct Tally {
     private(set) var runningSums = [LineSums()]
     private(set) var head: UInt64 = 0
     private(set) var firstUnused: UInt64 = 0
-    private(set) var opening: UInt64?
+    /// Of the first field that is an integer.
+    private(set) var sum: (name: String, value: Int128)?
+    private(set) var dates = DateSpelling()
+    private(set) var values = ValueCheck()
     private(set) var linesForEvidence: Int?
 
     private let seed: UInt64
     private let makesKeyFromLine: Bool
     private var keys: LineKeys?
-    private var values = ValueCheck()
     private var part = 0
     private var firstCommands: Set<[UInt8]> = []
 
     init(_ target: LoadTarget) {
-        seed = Checksum.xxh64(Array("\(target.kind) \(target.command) \(target.options.label)".utf8))
+        seed = target.seed
         makesKeyFromLine = target.options.makesKeyFromLine
         keys = LineKeys(target)
     }
@@ -191,6 +211,7 @@ private struct Tally {
             hashes.add(parsed, seed: seed)
         }
         if keys != nil {
+            dates.add(parsed)
             runningSums.append(LineSums(keyed: hashes.sum.0, plain: plainHashes.sum.0, unused: hashes.unused))
         }
         count += 1
@@ -199,7 +220,9 @@ private struct Tally {
             let marks = parsed.cells.filter { $0.column.role == .note }.flatMap(\.text)
             firstUnused = marks.isEmpty ? hashes.unused : Checksum.xxh64(marks, seed: seed)
         }
-        if count == CheckedFile.openingLines { opening = hashes.order }
+        if let amount = parsed.amount, amount.name == sum?.name ?? amount.name {
+            sum = (amount.name, (sum?.value ?? 0) + amount.value)
+        }
         if linesForEvidence == nil {
             firstCommands.insert(parsed.meaning)
             if firstCommands.count == CheckedFile.evidenceMin { linesForEvidence = count }

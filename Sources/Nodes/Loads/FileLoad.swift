@@ -10,7 +10,7 @@ import HoldfastProcesses
 /// let load = try FileLoad("usage.csv", command: "increment", of: Counter.self)
 /// let report = try await load.send(to: cluster)
 /// ```
-/// The file is CSV with a header, or JSON lines. The cluster records the load, so sending the same file again only
+/// The file is CSV with a header, JSON lines, or a JSON array. The cluster records the load, so sending the same file again only
 /// completes what is missing. `docs/guides/load-a-file.md` has the rules. Messages name the options as the command does.
 public struct FileLoad: Sendable {
     /// How to read and send the file.
@@ -21,7 +21,8 @@ public struct FileLoad: Sendable {
         public var ignoredColumns: [String] = []
         /// Members that count in a smaller unit: with `["by": 2]`, `27.50` is 2750. Nothing is rounded.
         public var decimals: [String: Int] = [:]
-        /// What begins a fraction: `.` or `,`. If nil, a number that could be read in both ways is refused.
+        /// What begins a fraction: `.` or `,`. If nil, a number that could be read in both ways is refused, unless
+        /// the other numbers of its column show the mark.
         public var decimalMark: Character?
         /// Lines that are no commands, as an editor counts.
         public var skippedLines: Set<Int> = []
@@ -29,7 +30,7 @@ public struct FileLoad: Sendable {
         public var skipsLastLine = false
         /// Whether to skip lines whose id or a required member is empty.
         public var skipsEmpty = false
-        /// Whether to skip lines with a cell such as `Total`, `Subtotal` or `Total: Account`.
+        /// Whether to skip lines with a cell such as `Total`, `Subtotal` or `Total: Account`, and `ann Total` below `ann`.
         public var skipsTotals = false
         /// If false, quotes in CSV are ordinary characters.
         public var hasQuotes = true
@@ -50,6 +51,8 @@ public struct FileLoad: Sendable {
         public var hasGrown = false
         /// Whether to compare the file with earlier ones by its commands alone, as unused cells may have changed.
         public var ignoresUnused = false
+        /// Whether to load the file despite ``FileLoad/warnings(in:)``.
+        public var isConfirmed = false
         /// Where to write refused lines, with the reasons.
         public var refusedPath: String?
         /// Whether to treat lines as refused if the cluster no longer knows whether they have counted. It needs
@@ -104,11 +107,12 @@ public struct FileLoad: Sendable {
         public var refused = 0
         /// They were refused while the file was shorter.
         public var refusedEarlier = 0
-        /// How many lines of this run took effect on their ledger, while a change of their `also` was refused or dropped.
+        /// How many lines took effect on their ledger, in this run or an earlier one, while
+        /// a change of their `also` was refused or dropped.
         public var undelivered = 0
         /// What was skipped or assumed, and the first refusals. Show them to a person.
         public var notes: [String]
-        /// How the file may disagree with earlier loads. ``FileLoad/warnings(in:)`` returns these before anything is sent.
+        /// How the file may disagree with earlier loads. These stop a load unless it is confirmed.
         public var warnings: [String] = []
 
         /// How many lines have not been sent.
@@ -117,7 +121,7 @@ public struct FileLoad: Sendable {
         init(_ file: CheckedFile) {
             load = file.id
             lines = file.content.lines
-            notes = file.notes
+            notes = file.notes + [file.summary]
         }
     }
 
@@ -144,9 +148,7 @@ public struct FileLoad: Sendable {
     ) throws(OperationFailure) {
         let target = try LoadTarget(kind: kind, command: command, options: options, kinds: knownKinds)
         spool = try Spool()
-        var writer = Spool.Writer(spool)
-        file = try Self.read(path, as: target, progress: progress) { try writer.add($0, $1) }
-        try writer.flush()
+        file = try Self.read(path, as: target, into: spool, progress: progress)
     }
 
     /// Only checks the file, which needs neither a cluster nor a temporary file.
@@ -165,15 +167,15 @@ public struct FileLoad: Sendable {
         progress: OperationProgress
     ) throws(OperationFailure) -> LoadComparison {
         let target = try LoadTarget(kind: kind, command: command, options: options, kinds: knownKinds)
-        return LoadComparison(file: try read(path, as: target, progress: progress) { _, _ in })
+        return LoadComparison(file: try read(path, as: target, into: nil, progress: progress))
     }
 
     /// The notes on the file itself, with which the notes of the report begin.
-    package var notes: [String] { file.notes }
+    package var notes: [String] { Report(file).notes }
 
     /// Describes how the file may disagree with earlier loads, such as by its `decimals`. Nothing is sent.
     ///
-    /// `send` does not stop for these warnings, because the load may be right. Call this first to let a person decide.
+    /// `send` fails with these warnings unless ``Options/isConfirmed`` is set. Call this first to let a person decide.
     public func warnings(in cluster: Cluster) async throws(OperationFailure) -> [String] {
         do {
             return try await LoadComparison(file: file).warnings(in: cluster, timeout: file.target.options.timeout)
@@ -187,7 +189,7 @@ public struct FileLoad: Sendable {
     ///   - progress: gets the number of lines that are done.
     ///   - isStopping: once it returns true, the load ends after the lines under way, and leaves none in doubt. A
     ///     cancelled task may leave some.
-    /// - Throws: `similar-load` if the file may be a changed copy of an earlier one; `in-doubt`; and why the cluster does
+    /// - Throws: `similar-load` if lines may count twice, or in another unit; `in-doubt`; and why the cluster does
     ///   not answer, after which it is safe to send again.
     public func send(
         to cluster: Cluster, progress: @escaping OperationProgress = { _, _ in },
@@ -204,8 +206,7 @@ public struct FileLoad: Sendable {
     }
 
     private static func read(
-        _ path: String, as target: LoadTarget, progress: OperationProgress,
-        keep: (LoadLine, LineHashes) throws -> Void
+        _ path: String, as target: LoadTarget, into spool: Spool?, progress: OperationProgress
     ) throws(OperationFailure) -> CheckedFile {
         let options = target.options
         let name = path == "-" ? "standard input" : path
@@ -223,10 +224,29 @@ public struct FileLoad: Sendable {
         {
             throw .usage("--refused would overwrite \(name); name another file.")
         }
-        do {
-            return try CheckedFile(
+        var marks: [String: Character] = [:]
+        func check(as target: LoadTarget) throws -> CheckedFile {
+            try spool?.removeAll()
+            var writer = spool.map(Spool.Writer.init)
+            var file = try CheckedFile(
                 TextLines(file: descriptor, name: name), name: name, target: target,
-                keepsSource: options.refusedPath != nil, progress: { progress($0, size) }, keep: keep)
+                keepsSource: options.refusedPath != nil, progress: { progress($0, size) },
+                keep: { try writer?.add($0, $1) }, settle: { marks = $0 })
+            try writer?.flush()
+            // A pipe has no name. With `--grown` it is taken as one file, so that another one cannot pass for its growth.
+            let hasName = isRegular && path != "-" && !path.hasPrefix("/dev/")
+            file.knownAs = hasName ? URL(filePath: path).lastPathComponent : options.hasGrown ? "-" : nil
+            return file
+        }
+        let start = lseek(descriptor, 0, SEEK_CUR)
+        do {
+            do { return try check(as: target) } catch {
+                // A number that shows a column's decimal mark may come after one that needs it.
+                guard !marks.isEmpty, isRegular, lseek(descriptor, start, SEEK_SET) == start else { throw error }
+            }
+            var settled = target
+            settled.settle(marks)
+            return try check(as: settled)
         } catch {
             throw .describing(error)
         }

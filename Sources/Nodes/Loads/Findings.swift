@@ -19,7 +19,7 @@ struct Findings {
     enum Topic: Hashable {
         /// Each kind of doubt is a separate topic, identified by what `--as-written` does with it.
         case doubt(String)
-        case equalLines, fraction, otherEntity, placeholder, quotes, totalAmount, totalWord, width
+        case equalLines, fraction, otherEntity, placeholder, quotes, totalWord, width
     }
 
     private static let flawsShown = 10

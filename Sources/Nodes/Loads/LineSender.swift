@@ -31,7 +31,7 @@ struct LineSender: Sendable {
         /// Their shard does not know whether they have taken effect.
         var doubtful: [Item] = []
         /// Their ledger has accepted them, but a change of their `also` was refused or dropped.
-        var undelivered: [(line: LoadLine, reason: String)] = []
+        var undelivered: [(index: Int, line: LoadLine, reason: String)] = []
         /// It is not known whether their `also` was accepted.
         var unconfirmed: [(line: LoadLine, reason: String)] = []
         var entries = NewestEntries()
@@ -76,9 +76,9 @@ struct LineSender: Sendable {
             for start in stride(from: 0, to: round.count, by: Self.requestsPerCall) {
                 let commits = await settle(Array(round[start...].prefix(Self.requestsPerCall)), &outcome)
                 if outcome.failure != nil { return outcome }
-                for (line, commit) in commits {
+                for (item, commit) in commits {
                     outcome.entries.add(LogCursor(index: commit.index, term: commit.term), in: Int(commit.shard))
-                    if target.isLedger { await confirmChanges(of: line, commit, &outcome) }
+                    if target.isLedger { await confirmChanges(of: item, commit, &outcome) }
                 }
             }
             if stopsAtDoubt, !outcome.doubtful.isEmpty { break }
@@ -100,8 +100,8 @@ struct LineSender: Sendable {
         return rounds
     }
 
-    private func settle(_ items: [Item], _ outcome: inout Outcome) async -> [(LoadLine, Committed)] {
-        var commits: [(LoadLine, Committed)] = []
+    private func settle(_ items: [Item], _ outcome: inout Outcome) async -> [(Item, Committed)] {
+        var commits: [(Item, Committed)] = []
         let deadline = ContinuousClock.now + timeout
         var open = items
         while true {
@@ -109,7 +109,7 @@ struct LineSender: Sendable {
             var again: [Item] = []
             var trouble: Failure?
             for (item, response) in zip(open, responses) {
-                if case .committed(let commit) = response { commits.append((item.line, commit)) }
+                if case .committed(let commit) = response { commits.append((item, commit)) }
                 switch response {
                 case .committed, .answered:
                     if !response.isReplayed {
@@ -146,7 +146,8 @@ struct LineSender: Sendable {
     }
 
     /// Waits for a line's `also`. A ledger lists only its newest refused changes, so its next line must wait too.
-    private func confirmChanges(of line: LoadLine, _ commit: Committed, _ outcome: inout Outcome) async {
+    private func confirmChanges(of item: Item, _ commit: Committed, _ outcome: inout Outcome) async {
+        let (index, line) = (item.index, item.line)
         guard (try? JSONValue.parse(line.payload))?["also"] != nil else { return }
         let ledgers = EntityCollection<Ledger>(channel: cluster, timeout: timeout)
         do throws(Failure) {
@@ -157,9 +158,9 @@ struct LineSender: Sendable {
             let list = try await ledgers[String(decoding: line.id, as: UTF8.self)].ask(
                 Ledger.UndeliveredChanges(of: commit.revision))
             if !list.undelivered.isEmpty {
-                outcome.undelivered.append((line, list.undelivered.map(\.description).joined(separator: "; ")))
+                outcome.undelivered.append((index, line, list.undelivered.map(\.description).joined(separator: "; ")))
             } else if end.hasDrops == true {
-                outcome.undelivered.append((line, "an operator dropped a change of its `also` with `outbox drop`"))
+                outcome.undelivered.append((index, line, "an operator dropped a change of its `also` with `outbox drop`"))
             } else if !list.complete {
                 outcome.unconfirmed.append((line, "the ledger no longer lists its refused changes"))
             }

@@ -3,7 +3,7 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
 
-/// Reads CSV or JSON lines as commands.
+/// Reads CSV, JSON lines or a JSON array as commands.
 struct LoadReader {
     private(set) var lines: TextLines
     /// Nil for JSON lines.
@@ -14,6 +14,8 @@ struct LoadReader {
     private(set) var hasMarks = false
     /// How often the header has come again so far, as in files that were joined.
     private(set) var repeatedHeaders = 0
+    /// The hashes of the skipped subtotals that are valid commands.
+    private(set) var subtotals = LineHashes()
     var findings: Findings
 
     private let target: LoadTarget
@@ -31,10 +33,17 @@ struct LoadReader {
     /// Since the last header: the narrowest row that has a cell for each column, and the widest with a second reading.
     private var narrowRow: (number: Int, width: Int)?
     private var wideRow: (number: Int, width: Int)?
+    /// The last row that is no subtotal.
+    private var previousCells: [LoadCell] = []
+    private var followsBlankLine = false
+    /// The last command, if only its ID has a space and only it follows a blank line.
+    private var footer: (isRuledOut: Bool, line: LoadLine?) = (false, nil)
     private var jsonColumns: [String: LoadTarget.Column] = [:]
 
     /// Those that the file has had so far.
     var allColumns: [LoadTarget.Column] { header + jsonColumns.values }
+
+    static let arrayNote = "The file is a JSON array, so each of its elements counts as a line."
 
     /// How far down the header may be.
     private static let titleLinesMax = 50
@@ -72,10 +81,14 @@ struct LoadReader {
     /// - Throws: a `FileFlaw`, after which the next line can be read unless it is final.
     mutating func next() throws -> ParsedLine? {
         while let line = try waiting.take() ?? lines.next() {
-            guard !isBlank(line) else { continue }
+            guard !isBlank(line) else {
+                followsBlankLine = true
+                continue
+            }
+            defer { followsBlankLine = false }
             let parsed = if let csv { try read(row: line, of: csv) } else { try read(object: line) }
             guard let parsed else { continue }
-            if target.options.skipsTotals { skipped.addLoaded(amount: parsed.amount ?? 0) }
+            if target.options.skipsTotals { skipped.addLoaded(amount: parsed.amount?.value ?? 0) }
             return parsed
         }
         return nil
@@ -92,6 +105,16 @@ struct LoadReader {
         unseenTitles.removeAll(where: ignored.contains)
         if !jsonColumns.isEmpty, findings.flawCount == 0, let flaw = unseenTitle { findings.add(flaw) }
         skipped.end(&findings)
+        if let line = footer.line {
+            findings.doubt(
+                line: line.number, "\(line.id.shown) looks like a footer, and not like an ID", asWritten: "counts it",
+                otherwise: "add --skip-line \(line.number)")
+        }
+        if lines.isArray == true { findings.note(Self.arrayNote) }
+        for column in target.columns {
+            guard let mark = column.decimalMark else { continue }
+            findings.note("The other numbers in “\(column.title)” show that its decimal mark is “\(mark)”.")
+        }
         let names = target.options.columns.map { String($0.prefix { $0 != "=" }) }
         if let last = names.indices.last(where: { names[..<$0].hasTitle(names[$0]) }) {
             findings.note("--column names “\(names[last])” twice, so only the last is read. Columns cannot be joined.")
@@ -142,7 +165,12 @@ struct LoadReader {
         if target.options.skipsTotals, cells.contains(where: \.isTotalLabel) {
             // A total may have no id.
             let parsed = try? ParsedLine(cells.filter { $0.column.role != .id }, number: number, of: csv, as: target)
-            skipped.addTotal(line: number, cells: cells, amount: parsed?.amount)
+            skipped.addTotal(line: number, cells: cells, amount: parsed?.amount?.value)
+            if cells.allSatisfy({ $0.isSubtotalLabel || !$0.isTotalLabel }),
+                let whole = try? ParsedLine(cells, number: number, of: csv, as: target)
+            {
+                subtotals.add(whole, seed: target.seed)
+            }
             return true
         }
         guard target.options.skipsEmpty, lacksValue(cells) else { return false }
@@ -162,6 +190,9 @@ struct LoadReader {
         for csv in CSV.dialects {
             var cells = (try? csv.cells(of: line, number: 0) { nil }) ?? []
             while cells.last?.isEmpty == true { cells.removeLast() }
+            if cells.first?.elementsEqual(RefusedLines.markTitle.utf8) == true {
+                cells = cells.map { TextFormula.text(of: $0) ?? $0 }
+            }
             let columns = cells.map { target.column(titled: String(decoding: $0, as: UTF8.self)) }
             let found = Set(columns.filter(\.isRequired).map(\.name)).count
             if (found, columns.count) > (best.found, best.columns.count) { best = (csv, columns, found) }
@@ -201,10 +232,6 @@ struct LoadReader {
     }
 
     private func missingHeader(among titles: [(number: Int, line: [UInt8])]) -> FileFlaw {
-        guard titles[0].line.trimmed.first != UInt8(ascii: "[") else {
-            return FileFlaw(
-                line: titles[0].number, reason: "this is one JSON array; `jq -c '.[]'` turns it into JSON lines")
-        }
         var best = (number: 0, columns: [LoadTarget.Column](), found: -1)
         for (number, line) in titles {
             let (_, columns, found) = columns(in: line)
@@ -281,10 +308,18 @@ struct LoadReader {
                     + "“\(Unicode.Scalar(csv.delimiter))” in quotes")
         }
         if texts.count > 1 { checkQuotes(around: texts, of: csv, number: number) }
-        let cells = cells(of: row)
+        let isFirst = previousCells.isEmpty
+        let cells = markingSubtotals(in: cells(of: row))
         if skips(cells, number: number) { return nil }
         var parsed: ParsedLine
         do throws(FileFlaw) { parsed = try ParsedLine(cells, number: number, of: csv, as: target) } catch {
+            let values = row.filter { !$0.isEmpty }
+            if values.count == 1, values[0].contains(UInt8(ascii: " ")), header.count > 1 {
+                throw FileFlaw(
+                    line: number,
+                    reason: "\(values[0].shown) looks like a footer or a comment; add --skip-line \(number), or "
+                        + "--skip-line last for a last line")
+            }
             let titles = row.map { String(decoding: $0, as: UTF8.self) }
             guard header.filter(\.isRequired).map(\.title).allSatisfy(titles.hasTitle) else { throw error }
             throw FileFlaw(
@@ -293,10 +328,24 @@ struct LoadReader {
         }
         if !hasLineEnd { checkEnd(after: row.count, number: number) }
         checkWidth(of: row, parsed, csv)
+        // “Exported on March 3, 2026” is a valid command.
+        let hasSpace = parsed.line.id.contains(UInt8(ascii: " "))
+        let mayBeFooter = hasSpace && followsBlankLine && !isFirst && !footer.isRuledOut
+        footer = (footer.isRuledOut || hasSpace || followsBlankLine, mayBeFooter ? parsed.line : nil)
         if keepsSource {
-            parsed.line.source = csv.row(cells.filter { $0.column.role != .note }.map { $0.formula ?? $0.bytes })
+            parsed.line.source = Array(csv.row(cells.filter { $0.column.role != .note }.map(\.written)).utf8)
         }
         return parsed
+    }
+
+    private mutating func markingSubtotals(in cells: [LoadCell]) -> [LoadCell] {
+        var cells = cells
+        for (position, above) in previousCells.enumerated()
+        where cells[position].bytes.count == above.bytes.count + 6 && above.column.role != .ignored {
+            cells[position].isSubtotalLabel = cells[position].bytes == above.bytes + " Total".utf8
+        }
+        if !cells.contains(where: \.isSubtotalLabel) { previousCells = cells }
+        return cells
     }
 
     /// - Parameter texts: the row's first line; gets its further ones.
@@ -316,7 +365,7 @@ struct LoadReader {
     private func cells(of row: [[UInt8]]) -> [LoadCell] {
         header.indices.map {
             let cell = LoadCell(column: header[$0], bytes: $0 < row.count ? row[$0] : [], position: $0 + 1)
-            return target.options.isAsWritten ? cell : cell.readingFormula()
+            return target.options.isAsWritten && !hasMarks ? cell : cell.readingFormula(isOwn: hasMarks)
         }
     }
 
@@ -390,7 +439,7 @@ struct LoadReader {
         do throws(JSONError) { members = try JSON.decode(from: line) } catch {
             throw FileFlaw(
                 line: number, place: error.offset.map { "column \($0 + 1)" },
-                reason: "\(error.reason); each line must be one JSON object")
+                reason: "\(error.reason); each \(lines.isArray == true ? "element" : "line") must be one JSON object")
         }
         let cells = try cells(of: members, under: "", number: number).sorted { $0.column.title < $1.column.title }
         try refuseDoubles(in: cells, number: number)

@@ -1,5 +1,4 @@
 import HoldfastDirectory
-import HoldfastJSON
 import HoldfastNode
 import HoldfastOperationSupport
 import HoldfastPrimitives
@@ -9,23 +8,20 @@ import HoldfastProtocol
 struct LoadTable: Sendable {
     typealias Load = (id: String, record: LoadRecord)
 
-    private let cluster: Cluster
-    private let records: EntityCollection<LoadRecord>
+    let kind: String
+    let records: EntityCollection<LoadRecord>
     private let shards: KindQuestions
     private let timeout: Duration
-    /// The prefix of the records of the kind's units. They are stored like claims, so that searches for loads skip them.
-    private let unitPrefix: String
 
     /// Whether the kind that is loaded has tags.
     var isTagged: Bool { shards.sharding.isTagged }
 
-    private static let claimPrefix = "claim-"
+    static let claimPrefix = "claim-"
 
     /// The first load registers the records' kind.
     init(_ cluster: Cluster, kind: String, timeout: Duration) async throws {
-        self.cluster = cluster
+        self.kind = kind
         self.timeout = timeout
-        unitPrefix = "\(Self.claimPrefix)unit-\(hexadecimal(Checksum.xxh64(Array(kind.utf8))))-"
         records = EntityCollection(channel: cluster, timeout: timeout)
         shards = try await cluster.questions(about: kind, timeout: timeout)
         if try await Self.exists(in: cluster, timeout: timeout) { return }
@@ -37,27 +33,6 @@ struct LoadTable: Sendable {
 
     static func exists(in cluster: Cluster, timeout: Duration) async throws -> Bool {
         try await cluster.clusterMap(timeout: timeout).kinds.contains { $0.name == LoadRecord.kind }
-    }
-
-    /// Each set of `--decimals` that loads into the kind have used, with the time of its first use, oldest first.
-    func units() async throws -> [(decimals: [String: Int], time: String)] {
-        var found: [(decimals: [String: Int], time: String)] = []
-        for try await item in records.all(prefix: unitPrefix) {
-            guard let record = item.state, let json = record.plan?.content.opening else { continue }
-            found.append((try JSON.decode([String: Int].self, from: Array(json.utf8)), record.time))
-        }
-        return found.sorted { $0.time < $1.time }
-    }
-
-    /// Stores a set of `--decimals` in a record of its own.
-    func recordUnit(_ decimals: [String: Int]) async throws {
-        guard !decimals.isEmpty else { return }
-        let json = try JSON.encode(decimals)
-        let content = LoadRecord.Content(
-            lines: 0, head: "", opening: String(decoding: json, as: UTF8.self), order: "", unused: "")
-        let plan = LoadRecord.Plan(content: content, step: 1, previous: nil, skipped: 0)
-        _ = try await send(
-            LoadRecord.Begin(plan: plan, position: ""), to: unitPrefix + hexadecimal(Checksum.xxh64(json)))
     }
 
     func record(_ id: String) async throws -> LoadRecord { try await records[id].state().state }
@@ -198,7 +173,7 @@ struct LoadTable: Sendable {
         }
     }
 
-    private func send<C: Command<LoadRecord>>(_ command: C, to id: String) async throws -> LoadRecord
+    func send<C: Command<LoadRecord>>(_ command: C, to id: String) async throws -> LoadRecord
     where C.Reply == LoadRecord {
         try await patiently { () async throws(Failure) in
             do throws(CommandError<C.Refusal>) { return try await records[id].send(command).reply } catch {

@@ -36,6 +36,8 @@ struct LoadTarget: Sendable {
         /// Whether `--key-from` names it.
         var isNamedKey = false
         var decimals: Int?
+        /// Set if the column's own numbers have shown it.
+        var decimalMark: Character?
         /// If keys are made from it: a hash that tells it from other columns.
         var keyName: UInt64?
     }
@@ -143,6 +145,11 @@ struct LoadTarget: Sendable {
         }
         columns[position].decimals = places
         if places > 0 { columns[position].role = .member(.integer) }
+    }
+
+    /// - Parameter marks: by the names of their columns.
+    mutating func settle(_ marks: [String: Character]) {
+        for position in columns.indices { columns[position].decimalMark = marks[columns[position].name] }
     }
 
     /// The titles that the file must have.

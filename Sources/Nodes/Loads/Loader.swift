@@ -1,3 +1,4 @@
+import Foundation
 import HoldfastNode
 import HoldfastOperationSupport
 import HoldfastPrimitives
@@ -21,7 +22,7 @@ struct Loader {
     private var refusalsShown: [RefusalKind: Int] = [:]
     private var repeatedKeys: (count: Int, first: LoadLine?) = (0, nil)
 
-    private enum RefusalKind { case refused, inDoubt, undelivered }
+    private enum RefusalKind { case refused, inDoubt, undelivered, earlier }
 
     private static let refusalsShownMax = 10
     /// How long keys must be remembered for files that overlap, unless the options say.
@@ -50,7 +51,12 @@ struct Loader {
         if options.makesKeys, record.plan == nil || record.isUnfinished, let advice = try await keyWindowAdvice() {
             throw OperationFailure.usage("\(advice) Nothing was sent.")
         }
-        report.warnings = try await LoadComparison(file: file).warnings(in: table, record: record)
+        if record.plan == nil { report.warnings = try await LoadComparison(file: file).warnings(in: table) }
+        guard report.warnings.isEmpty || options.isConfirmed else {
+            throw OperationFailure(
+                .refused, "similar-load",
+                "\(report.warnings.joined(separator: " ")) If the file is right as it is, add --confirm. Nothing was sent.")
+        }
         var claim = 0
         while record.plan == nil {
             let others = try await table.loads(beginningWith: file.content.head).filter { $0.id != file.id }
@@ -67,7 +73,9 @@ struct Loader {
             record = try await table.record(file.id)
         }
         try file.requireSame(as: record)
-        if record.isUnfinished { try await table.recordUnit(file.decimals) }
+        if record.isUnfinished { try await table.recordConventions(of: file) }
+        // Also for a repeated load, which may have been recorded under another name, or without any.
+        _ = try await table.claimName(of: file)
         if !record.isUnfinished {
             let advice = file.isKeyed ? "" : " To count them once more, add --label."
             report.notes.append("These lines were loaded at \(record.time).\(advice)")
@@ -138,7 +146,7 @@ struct Loader {
             if id == file.id { try file.requireSame(as: restarted) }
             // Notes on what had been loaded no longer hold.
             report.notes =
-                file.notes + [
+                FileLoad.Report(file).notes + [
                     "A restore or recovery may have undone lines of this load, so they were sent again under their keys."
                 ]
             record = restarted
@@ -156,6 +164,9 @@ struct Loader {
             oldest = try await table.oldest(
                 sharingWith: (id, record), series: file.target.series, overlap: options.overlap)
         }
+        let setbacks = try await table.setbacks(of: id)
+        let doneBefore = record.done
+        if isWanted { try show(earlier: setbacks.filter { $0.key < doneBefore }.compactMap(\.value.last)) }
         func end(after done: Int) -> Int { min(done + plan.step, plan.content.lines) }
         while record.isUnfinished, !isStopping() || record.hasStepUnderWay {
             progress(record.done)
@@ -165,6 +176,9 @@ struct Loader {
                 if record.hasStepUnderWay {
                     done = end(after: record.done)
                     outcome = try await send(record.done..<done, of: id, record, sharingWith: oldest)
+                    let found = LoadTable.Setbacks(
+                        refused: outcome.refused.map(\.index), undelivered: outcome.undelivered.map(\.index).sorted())
+                    try await table.record(found, of: id, step: record.done, after: setbacks[record.done] ?? [])
                 }
                 let isLast = isStopping()
                 let allowed = isLast ? done : end(after: done)
@@ -220,13 +234,35 @@ struct Loader {
             show(reason, of: line, as: doubtful.contains(index) ? .inDoubt : .refused)
         }
         report.undelivered += outcome.undelivered.count
-        for (line, reason) in outcome.undelivered { show("it took effect, but \(reason)", of: line, as: .undelivered) }
+        for (_, line, reason) in outcome.undelivered {
+            show("it took effect, but \(reason)", of: line, as: .undelivered)
+        }
         if let (line, reason) = outcome.unconfirmed.first {
             report.notes.append(
                 "The `also` of \(counted(outcome.unconfirmed.count, "line")) is not confirmed; a refusal shows in the "
                     + "ledger's events `undelivered`. Line \(line.number): \(Printable.text(reason))")
         }
         return outcome
+    }
+
+    /// Reports what earlier runs have found. The reasons are not stored, as they may name entities.
+    private mutating func show(earlier steps: [LoadTable.Setbacks]) throws {
+        let undelivered = steps.flatMap(\.undelivered).sorted()
+        report.undelivered += undelivered.count
+        for index in undelivered.prefix(Self.refusalsShownMax) {
+            let reason = "it took effect in an earlier run, but a change of its `also` was refused or dropped"
+            show(reason, of: try lines.line(at: index).line, as: .undelivered)
+        }
+        let refused = steps.flatMap(\.refused).sorted()
+        let reason = "an earlier run has refused it, or skipped it as doubtful"
+        for index in refused.prefix(Self.refusalsShownMax) { show(reason, of: try lines.line(at: index).line, as: .earlier) }
+        // An existing file may have the reasons, or corrections.
+        guard let path = options.refusedPath, refusedFile == nil, !refused.isEmpty, access(path, F_OK) != 0 else { return }
+        refusedFile = try RefusedLines(path: path, of: file, keeping: 0)
+        for step in steps.sorted(by: { $0.refused.lexicographicallyPrecedes($1.refused) }) {
+            let found = try step.refused.map { ($0, try lines.line(at: $0).line, RefusedLines.warning + reason) }
+            try refusedFile?.append(found)
+        }
     }
 
     private mutating func show(_ refusal: String, of line: LoadLine, as kind: RefusalKind) {
@@ -237,12 +273,6 @@ struct Loader {
 
     private func stopped(by error: any Error, _ record: LoadRecord) -> OperationFailure {
         var failure = OperationFailure.describing(error)
-        // No later run can tell.
-        if report.undelivered > 0 {
-            failure.message +=
-                " (Before that, the `also` of \(counted(report.undelivered, "line")) was refused or dropped. "
-                + "The ledgers' events `undelivered` list the refusals.)"
-        }
         // Running it again does not help with these.
         guard failure.code != "in-doubt", failure.code != Failure.Code.unknownCommand.rawValue else { return failure }
         // Exit code 69 would say that nothing happened.

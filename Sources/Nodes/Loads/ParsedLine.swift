@@ -21,8 +21,10 @@ struct LoadCell {
     var bytes: [UInt8]
     /// From 1; nil in JSON.
     var position: Int?
-    /// What the file has, if `bytes` is the string of a ``TextFormula``.
-    var formula: [UInt8]?
+    /// Whether `bytes` is the string of a ``TextFormula``.
+    var isFormula = false
+    /// Whether it repeats the cell above it with the word `Total`, as a spreadsheet labels a group's subtotal.
+    var isSubtotalLabel = false
 
     var isJSON: Bool { position == nil }
     var isNull: Bool { isJSON && bytes.elementsEqual("null".utf8) }
@@ -36,9 +38,19 @@ struct LoadCell {
 
     /// Only a name or an integer is read as a formula. Any other value has always been taken as written, and a load
     /// that is repeated must send the same commands.
-    func readingFormula() -> LoadCell {
-        guard isName || column.role == .member(.integer), let text = TextFormula.text(of: bytes) else { return self }
-        return LoadCell(column: column, bytes: text, position: position, formula: bytes)
+    /// - Parameter isOwn: whether the loader has written the file, so that any cell may be a formula.
+    func readingFormula(isOwn: Bool) -> LoadCell {
+        guard isOwn || isName || column.role == .member(.integer), let text = TextFormula.text(of: bytes) else {
+            return self
+        }
+        return LoadCell(column: column, bytes: text, position: position, isFormula: true)
+    }
+
+    /// For the file of refused lines. A spreadsheet rounds a number of more than 11 digits when it saves it.
+    var written: CSV.Cell {
+        let text = String(decoding: bytes, as: UTF8.self)
+        let isNumber = column.role.isNumber || Int(text).map(String.init) == text
+        return text.isEmpty || (isNumber && bytes.count(where: \.isDigit) <= 11) ? .plain(text) : .text(text)
     }
 
     var place: String {
@@ -53,14 +65,16 @@ struct ParsedLine {
     let cells: [LoadCell]
     /// The members by name, as JSON.
     private(set) var members: [(name: String, json: [UInt8])] = []
-    /// The numbers that are not plain digits.
-    private(set) var numbers: [(cell: LoadCell, value: WrittenNumber)] = []
+    /// The numbers that are not plain digits, each with its decimal mark if it can only have that one.
+    private(set) var numbers: [(cell: LoadCell, value: WrittenNumber, mark: Character?)] = []
     /// A hash of the unused values.
     private(set) var unused: UInt64 = 0
 
     /// The first field that is an integer, which is the one that totals are taken to add up.
-    var amount: Int128? {
-        members.lazy.compactMap { JSONReader.int64(in: $0.json, after: "", before: "") }.first.map { Int128($0) }
+    var amount: (name: String, value: Int128)? {
+        members.lazy.compactMap { name, json in
+            JSONReader.int64(in: json, after: "", before: "").map { (name, Int128($0)) }
+        }.first
     }
 
     private struct Unreadable: Error {
@@ -107,7 +121,7 @@ struct ParsedLine {
                 throw Unreadable(reason: error.message)
             }
         case .member(let type):
-            if let json = try json(in: cell, type, of: csv, options.decimalMark) {
+            if let json = try json(in: cell, type, of: csv, options.decimalMark ?? cell.column.decimalMark) {
                 members.append((cell.column.name, json))
             }
         case .unused, .note:
@@ -129,7 +143,7 @@ struct ParsedLine {
             throw Unreadable(reason: "\(cell.bytes.shown) is neither a text nor a whole number")
         }
         // Two unrelated quotes would otherwise turn the lines between them into one id.
-        guard cell.isJSON || cell.bytes.allSatisfy({ $0 >= 0x20 }) else {
+        guard cell.isJSON || cell.isFormula || cell.bytes.allSatisfy({ $0 >= 0x20 }) else {
             throw Unreadable(reason: "\(cell.bytes.shown) has a line break or control character; is a quote missing?")
         }
         return cell.text
@@ -158,7 +172,7 @@ struct ParsedLine {
         case .any:
             let isNumeric = text.last?.isDigit == true && text.allSatisfy { $0.isDigit || "+-.,".utf8.contains($0) }
             if isNumeric,
-                WrittenNumber.readings(of: text, marks: ".,").count > 1
+                Set(WrittenNumber.readings(of: text, marks: ".,").values).count > 1
                     || (mark != nil && text.contains(UInt8(ascii: ",")))
             {
                 return try number(in: cell, mark).json
@@ -188,18 +202,18 @@ struct ParsedLine {
 
     private mutating func number(in cell: LoadCell, _ mark: Character?) throws(Unreadable) -> WrittenNumber {
         let readings = WrittenNumber.readings(of: cell.text, marks: mark.map { "\($0)" } ?? ".,")
-        guard readings.count <= 1 else {
+        guard Set(readings.values).count <= 1 else {
             throw Unreadable(
                 reason:
                     "\(cell.text.shown) is ambiguous; add --decimal-mark point if the file writes numbers like 1,234.5, "
                     + "or --decimal-mark comma for 1.234,5")
         }
-        guard let number = readings.first else {
+        guard let (found, number) = readings.first else {
             throw Unreadable(
                 reason: "\(cell.text.shown) is not a number, such as 1500 or -27\(mark ?? ".")50; correct it, or add "
                     + "--skip-line \(line.number)")
         }
-        if !cell.isTyped { numbers.append((cell, number)) }
+        if !cell.isTyped { numbers.append((cell, number, mark == nil && readings.count == 1 ? found : nil)) }
         return number
     }
 

@@ -34,16 +34,17 @@ final class RefusedLines {
         csv = source.table?.csv
         markPrefix = source.content.head + "-"
         markSuffix = source.target.options.decimalsText
-        file = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o666)
+        file = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw failure() }
-        let header = source.table.map {
-            $0.csv.row(([Self.markTitle, Self.errorTitle] + $0.titles).map { Array($0.utf8) }) + [.lineFeed]
-        }
+        let titles = source.table.map { [Self.markTitle, Self.errorTitle] + $0.titles }
+        let header = titles.flatMap { csv?.row($0.map(CSV.Cell.text)) }.map { Array($0.utf8) + [.lineFeed] }
         if isRegular {
             guard flock(file, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
                 throw OperationFailure(.unavailable, "in-use", "another load writes to \(path); name another file.")
             }
-            if done > 0 { try findEarlierLines(after: header ?? [], through: done) }
+            // It has the source's data, so only its owner may read it, even if it was there before.
+            guard fchmod(file, 0o600) == 0 else { throw failure() }
+            if done > 0 { try findEarlierLines(after: titles, through: done) }
             hasReplaced = size == 0 && hasMore(than: header ?? [])
             guard ftruncate(file, size) == 0 else { throw failure() }
         }
@@ -70,7 +71,7 @@ final class RefusedLines {
             let mark = markPrefix + "\(index + 1)-" + Self.hash(of: line.id) + markSuffix
             let error = "line \(line.number): \(reason)"
             if let csv {
-                bytes += csv.row([Array(mark.utf8), Array(error.utf8)]) + [csv.delimiter] + line.source
+                bytes += Array(csv.row([.plain(mark), .text(error)]).utf8) + [csv.delimiter] + line.source
             } else {
                 bytes += #"{"\#(Self.markTitle)":"\#(mark)","\#(Self.errorTitle)":\#(JSONValue.string(error)),"#.utf8
                 bytes += line.source.dropFirst()
@@ -92,23 +93,27 @@ final class RefusedLines {
         return ![[], header, TextLines.byteOrderMark + header].contains(Array(found.prefix(max(0, count))))
     }
 
-    private func findEarlierLines(after header: [UInt8], through done: Int) throws {
+    private func findEarlierLines(after titles: [String]?, through done: Int) throws {
         let start = Array(((csv == nil ? #"{"\#(Self.markTitle)":""# : "") + markPrefix).utf8)
-        let marked = TextLines.byteOrderMark + header + start
-        var found = [UInt8](repeating: 0, count: marked.count)
-        guard pread(file, &found, found.count, 0) > 0, found == marked || found.starts(with: header + start) else {
-            return
-        }
         var lines = TextLines(file: file, name: path)
-        while let line = try lines.next() {
+        // Whatever cannot be read is another file.
+        if let csv {
+            guard let line = try? lines.next(), let cells = try? csv.cells(of: line, number: 1, more: { nil }),
+                cells.map({ String(decoding: TextFormula.text(of: $0) ?? $0, as: UTF8.self) }) == titles
+            else { return }
+        }
+        var next = try? lines.next()
+        guard next?.starts(with: start) == true else { return }
+        while let line = next {
             // A last line without its end was being written at a crash.
-            guard lines.offset > size + off_t(line.count) else { return }
+            guard lines.hasLineEnd else { return }
             if line.starts(with: start) {
                 let digits = line.dropFirst(start.count).prefix(while: \.isDigit)
                 guard let index = Int(String(decoding: digits, as: UTF8.self)), index <= done else { return }
                 count += 1
             }
             size = off_t(lines.offset)
+            next = try lines.next()
         }
     }
 

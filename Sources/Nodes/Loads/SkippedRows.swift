@@ -26,11 +26,19 @@ struct SkippedRows {
 
     mutating func addLoaded(amount: Int128) { loadedSum += amount }
 
-    /// Raises a doubt if one of the file's own totals is exact only with the other skipped rows, which are then data.
+    /// Raises a doubt if the file's own totals show that a skipped row is data, or that loaded rows are subtotals.
     mutating func endPart(_ findings: inout Findings) {
         defer {
             totals = []
             loadedSum = 0
+        }
+        let skippedSum = totals.map(\.amount).reduce(0, +)
+        if let last = totals.last, skippedSum != 0, loadedSum / skippedSum > 1, loadedSum.isMultiple(of: skippedSum) {
+            findings.doubt(
+                line: last.line,
+                "--skip-totals skips totals of \(skippedSum), but the remaining lines add up to \(loadedSum), so some "
+                    + "of them may be subtotals", asWritten: "counts the remaining lines",
+                otherwise: "export the file without subtotals, or name each with --skip-line")
         }
         let entitySum = totals.filter(\.namesEntity).map(\.amount).reduce(0, +)
         for total in totals {

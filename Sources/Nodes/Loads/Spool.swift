@@ -21,6 +21,11 @@ final class Spool: Sendable {
 
     deinit { if file >= 0 { close(file) } }
 
+    /// Makes it empty for another `Writer`.
+    func removeAll() throws(OperationFailure) {
+        guard ftruncate(file, 0) == 0, lseek(file, 0, SEEK_SET) == 0 else { throw failure() }
+    }
+
     private func failure(_ code: Int32 = errno) -> OperationFailure {
         OperationFailure(
             .journal, DurableFile.name(code),

@@ -1,20 +1,18 @@
-/// A spreadsheet's formula that stands for a string, such as `="007"`. Our CSV output has them, and the loader reads them.
-package enum TextFormula {
-    /// Spreadsheets differ in how a literal escapes these, so each is a term of its own.
-    private static let escaped: [Unicode.Scalar] = ["\"", "\\"]
+import HoldfastNode
 
-    package static func of(_ text: String) -> String {
+/// A spreadsheet's formula that stands for a string, such as `="007"`. Our CSV output has them, and the loader reads them.
+enum TextFormula {
+    static func of(_ text: String) -> String {
         var formula = "=\""
         for (offset, scalar) in text.unicodeScalars.enumerated() {
             // Excel allows a literal 255 units of UTF-16.
             if offset % 120 == 119 { formula += "\"&\"" }
-            formula += escaped.contains(scalar) ? "\"" + separator(for: scalar) : String(scalar)
+            // Spreadsheets differ in how a literal escapes the first two, and a terminal would obey the others.
+            let isTerm = scalar == "\"" || scalar == "\\" || Printable.isControl(scalar)
+            formula += isTerm ? "\"&\(scalar.isASCII ? "" : "UNI")CHAR(\(scalar.value))&\"" : String(scalar)
         }
         return formula + "\""
     }
-
-    /// What stands for an escaped character between one literal's closing quote and the next one's content.
-    private static func separator(for scalar: Unicode.Scalar) -> String { "&CHAR(\(scalar.value))&\"" }
 
     /// The string of a formula in the form that ``of(_:)`` writes; nil for anything else.
     static func text(of formula: [UInt8]) -> [UInt8]? {
@@ -31,8 +29,10 @@ package enum TextFormula {
             rest = rest[(end + 1)...]
             if rest.isEmpty { return text }
             if skip("&\"") { continue }
-            guard let scalar = escaped.first(where: { skip(separator(for: $0)) }) else { return nil }
-            text.append(UInt8(ascii: scalar))
+            guard skip("&CHAR(") || skip("&UNICHAR(") else { return nil }
+            let digits = String(decoding: rest.prefix(while: \.isDigit), as: UTF8.self)
+            guard let scalar = UInt32(digits).flatMap(Unicode.Scalar.init), skip(digits + ")&\"") else { return nil }
+            text += String(scalar).utf8
         }
         return nil
     }

@@ -16,9 +16,10 @@ struct FileFlaw: Error, Hashable, CustomStringConvertible {
     var description: String { "line \(line)\(place.map { ", " + $0 } ?? ""): \(reason)" }
 }
 
-/// The lines of a text in UTF-8 or UTF-16, as UTF-8. A line ends with LF, CRLF or CR.
+/// The lines of a text in UTF-8, or in UTF-16 with a byte order mark, as UTF-8. A line ends with LF, CRLF or CR. In a
+/// JSON array, each element is a line.
 ///
-/// Bytes that are not valid in the encoding come out as invalid UTF-8, so that the caller can name their column.
+/// Bytes that are not valid UTF-8 are passed on, so that the caller can name their column.
 struct TextLines {
     /// The number of the last line; the first is 1.
     private(set) var number = 0
@@ -33,9 +34,16 @@ struct TextLines {
     private var encoding: Encoding?
     /// Read, but not decoded yet.
     private var raw: [UInt8] = []
+    /// Decoded, but too short to show whether it is an array.
+    private var beginning: [UInt8] = []
     private var text: [UInt8] = []
     private var start = 0
     private var isAtEnd = false
+    /// Nil until the text has shown it.
+    private(set) var isArray: Bool?
+    private var array = JSONArrayLines()
+    /// Why the text ends too early.
+    private var endFlaw: String?
 
     private enum Encoding { case utf8, utf16Little, utf16Big }
 
@@ -69,8 +77,14 @@ struct TextLines {
                     line: number + 1, reason: "it is longer than \(grouped(Self.lineBytesMax)) bytes", isFinal: true)
             }
             // The byte after a CR decides whether it is a CRLF.
-            if end + 1 < text.count || isAtEnd { return start < text.count ? take(through: end) : nil }
-            try fill()
+            guard end + 1 < text.count || isAtEnd else {
+                try fill()
+                continue
+            }
+            if end == text.count, let reason = endFlaw.take() {
+                throw FileFlaw(line: number + 1, reason: reason, isFinal: true)
+            }
+            return start < text.count ? take(through: end) : nil
         }
     }
 
@@ -104,11 +118,17 @@ struct TextLines {
         isAtEnd = bytes.isEmpty
         raw += bytes
         if encoding == nil, raw.count >= 4 || isAtEnd { encoding = try Self.encoding(of: raw) }
-        switch encoding {
-        case nil: break
-        case .utf8: text += exchange(&raw, with: [])
-        case .utf16Little, .utf16Big: decodeUTF16()
+        guard let encoding else { return }
+        var decoded = exchange(&beginning, with: []) + (encoding == .utf8 ? exchange(&raw, with: []) : decodeUTF16())
+        isArray = isArray ?? JSONArrayLines.isArray(decoded)
+        if isArray == nil, !isAtEnd, decoded.count <= Self.lineBytesMax {
+            beginning = decoded
+            return
         }
+        isArray = isArray ?? false
+        if isArray == true { decoded = array.lines(from: decoded) }
+        if isAtEnd, !array.isClosed { endFlaw = endFlaw ?? "the JSON array is not closed, so the file may be cut off" }
+        text += decoded
     }
 
     private static func encoding(of bytes: [UInt8]) throws(FileFlaw) -> Encoding {
@@ -121,35 +141,31 @@ struct TextLines {
         if let (_, form) = others.first(where: { bytes.starts(with: $0.0) }) {
             throw FileFlaw(line: 1, reason: "the file is \(form)", isFinal: true)
         }
-        guard bytes.count >= 2 else { return .utf8 }
-        // Without a byte order mark, the zero byte of an ASCII character shows UTF-16.
-        return switch (bytes[0], bytes[1]) {
-        case (0xFF, 0xFE), (_, 0): .utf16Little
-        case (0xFE, 0xFF), (0, _): .utf16Big
-        default: .utf8
+        if bytes.starts(with: [0xFF, 0xFE]) { return .utf16Little }
+        if bytes.starts(with: [0xFE, 0xFF]) { return .utf16Big }
+        guard !bytes.prefix(2).contains(0) else {
+            throw FileFlaw(
+                line: 1, reason: "the file may be in UTF-16 without a byte order mark; save it as UTF-8", isFinal: true)
         }
+        return .utf8
     }
 
-    private mutating func decodeUTF16() {
-        let raw = raw
+    private mutating func decodeUTF16() -> [UInt8] {
         let high = encoding == .utf16Big ? 0 : 1
-        func unit(at position: Int) -> UInt32 { UInt32(raw[position + high]) << 8 | UInt32(raw[position + 1 - high]) }
-        var position = 0
-        while position + 2 <= raw.count {
-            var value = unit(at: position)
-            if (0xD800..<0xDC00).contains(value) {
-                guard position + 4 <= raw.count else { break }
-                let second = unit(at: position + 2)
-                if (0xDC00..<0xE000).contains(second) {
-                    value = 0x10000 + (value - 0xD800) << 10 + (second - 0xDC00)
-                    position += 2
-                }
-            }
-            position += 2
-            if let scalar = Unicode.Scalar(value) { UTF8.encode(scalar) { text.append($0) } } else { text.append(0xFF) }
+        var units = stride(from: 0, to: raw.count - 1, by: 2).map {
+            UInt16(raw[$0 + high]) << 8 | UInt16(raw[$0 + 1 - high])
         }
-        self.raw.removeFirst(position)
-        if isAtEnd, position < raw.count { text.append(0xFF) }
+        // The second half of a pair may come with the next bytes.
+        if !isAtEnd, units.last.map(UTF16.isLeadSurrogate) == true { units.removeLast() }
+        raw.removeFirst(2 * units.count)
+        var decoded: [UInt8] = []
+        let isInvalid = transcode(units.makeIterator(), from: UTF16.self, to: UTF8.self, stoppingOnError: true) {
+            decoded.append($0)
+        }
+        if isInvalid || (isAtEnd && !raw.isEmpty) {
+            (isAtEnd, endFlaw) = (true, "it is not valid UTF-16; save the file as UTF-8")
+        }
+        return decoded
     }
 }
 

@@ -8,13 +8,17 @@ struct ValueCheck {
     private var placeholders: Set<[[UInt8]]> = []
     private var currencies: [String: Unicode.Scalar] = [:]
     private var totals = Totals()
+    private var decimalMarks: [String: Set<Character>] = [:]
+
+    /// By the names of columns: the decimal mark of all their numbers that can have only one.
+    var settledMarks: [String: Character] { decimalMarks.compactMapValues { $0.count == 1 ? $0.first : nil } }
 
     mutating func add(_ parsed: ParsedLine, isCSV: Bool, _ findings: inout Findings) {
         let line = parsed.line
         for cell in parsed.cells where cell.isName {
             let name = cell.text
-            if cell.formula == nil, Self.isRounded(name) { Self.doubtRounded(cell, in: line, &findings) }
-            if isCSV, cell.formula == nil, name.starts(with: #"=""#.utf8) {
+            if !cell.isFormula, Self.isRounded(name) { Self.doubtRounded(cell, in: line, &findings) }
+            if isCSV, !cell.isFormula, name.starts(with: #"=""#.utf8) {
                 findings.doubt(
                     line: line.number, place: cell.place, "\(name.shown) is a spreadsheet's formula",
                     asWritten: "keeps its = and quotes", otherwise: "remove them")
@@ -38,7 +42,8 @@ struct ValueCheck {
                 "line \(line.number): it counts for \(line.id.shown), but was refused by another entity. If you have not "
                     + "changed its id, a spreadsheet has, or the source's --column is missing.", on: .otherEntity)
         }
-        for (cell, number) in parsed.numbers {
+        for (cell, number, mark) in parsed.numbers {
+            if let mark { decimalMarks[cell.column.name, default: []].insert(mark) }
             if cell.column.role == .member(.integer), number.lacksDigits {
                 Self.doubtRounded(cell, in: line, &findings)
             }
@@ -106,6 +111,7 @@ extension LoadCell {
 
     /// Whether it labels its row as a total, as `Total` and `Total: Account` do. `Total:2026` is an id.
     var isTotalLabel: Bool {
+        if isSubtotalLabel { return true }
         // For speed.
         guard let first = bytes.first(where: { $0 != .quote }), "GST".utf8.contains(first), column.role != .ignored
         else { return false }
@@ -123,9 +129,9 @@ extension LoadCell {
     }
 }
 
-/// Finds totals by their words, and by their amounts.
+/// Finds totals by their words.
 ///
-/// Either sign alone may be chance, and gets a note. Labelled rows that amount to the others are a doubt.
+/// A word alone may be chance, and gets a note. Labelled rows that amount to the others are a doubt.
 private struct Totals {
     private struct Rows {
         var count = 0
@@ -142,35 +148,30 @@ private struct Totals {
         var later: String { count == 1 ? "" : ", like \(counted(count - 1, "later line"))" }
     }
 
-    private typealias Row = (line: LoadLine, amount: Int128)
-
-    private var first: Row?
-    private var last: Row?
     private var count = 0
     private var sum: Int128 = 0
     private var labelled = Rows()
     private var mentioning = Rows()
     /// Whether the last row is a spreadsheet's own total, whose amount may also be a mean or a count.
     private var endsWithLabel = false
+    private var hasSubtotal = false
 
     mutating func add(_ parsed: ParsedLine) {
-        let row = (line: parsed.line, amount: parsed.amount ?? 0)
-        first = first ?? row
-        last = row
-        sum += row.amount
+        let amount = parsed.amount?.value ?? 0
+        sum += amount
         count += 1
         let label = parsed.cells.first(where: \.isTotalLabel)
+        hasSubtotal = hasSubtotal || label?.isSubtotalLabel == true
         endsWithLabel = label?.column.role == .id && label?.isJSON == false
-        labelled.add(row.amount, line: row.line.number, label: label)
-        mentioning.add(row.amount, line: row.line.number, label: parsed.cells.first(where: \.mentionsTotal))
+        labelled.add(amount, line: parsed.line.number, label: label)
+        mentioning.add(amount, line: parsed.line.number, label: parsed.cells.first(where: \.mentionsTotal))
     }
 
     func end(_ findings: inout Findings) {
-        guard let first, let last else { return }
         // Reports round their rows, leave out the smallest, or have several totals of them.
         let others = (sum - labelled.sum).magnitude
         let isAsMuch = labelled.sum != 0 && labelled.sum.magnitude >= others - others / 100
-        if let (line, label) = labelled.first, labelled.count < count, endsWithLabel || isAsMuch {
+        if let (line, label) = labelled.first, labelled.count < count, endsWithLabel || hasSubtotal || isAsMuch {
             findings.doubt(
                 line: line, "\(label.shown) looks like a spreadsheet's total\(labelled.later)",
                 asWritten: "counts such lines", otherwise: "add --skip-totals")
@@ -182,13 +183,5 @@ private struct Totals {
                     + "file is loaded, --skip-line leaves out one, and --skip-totals those with a label such as “Total”; "
                     + "afterwards, correct their entities.", on: .totalWord)
         }
-        let total = [last, first].first {
-            count > 2 && $0.amount != 0 && (sum - 2 * $0.amount).magnitude <= $0.amount.magnitude / 100
-        }
-        guard let line = total?.line, line.number != mentioning.first?.number else { return }
-        findings.note(
-            "Line \(line.number) may be a total, as its amount is about the sum of the others. It counts for the entity "
-                + "\(line.id.shown). Before a file is loaded, --skip-line \(line.number) leaves it out; afterwards, "
-                + "correct that entity.", on: .totalAmount)
     }
 }

@@ -12,11 +12,13 @@ struct WrittenNumber: Hashable {
     private typealias Text = ArraySlice<Unicode.Scalar>
     private static let groupSeparators = Set(".,'’ \u{A0}\u{202F}".unicodeScalars)
 
-    /// The different numbers that a cell can be. Countries disagree on whether a point or a comma begins the fraction.
+    /// The number that a cell is with each mark. Countries disagree on whether a point or a comma begins the fraction.
     /// - Parameter marks: the decimal marks to try.
-    static func readings(of cell: [UInt8], marks: String) -> Set<WrittenNumber> {
+    static func readings(of cell: [UInt8], marks: String) -> [Character: WrittenNumber] {
         let text = Text(String(decoding: cell, as: UTF8.self).unicodeScalars)
-        return Set(marks.unicodeScalars.compactMap { WrittenNumber(text, mark: $0) })
+        var readings: [Character: WrittenNumber] = [:]
+        for mark in marks.unicodeScalars { readings[Character(mark)] = WrittenNumber(text, mark: mark) }
+        return readings
     }
 
     private init?(_ text: Text, mark: Unicode.Scalar) {

@@ -33,7 +33,7 @@ package struct LoadRecord: Entity, Hashable {
         package var lines: Int
         /// Of the first line.
         package var head: String
-        /// Of the first lines, or of how the keys were made; the loader's `Opening` reads it.
+        /// Of the first line's unused values, or of how the keys were made; the loader's `Opening` reads it.
         package var opening: String?
         /// Of all lines in their order.
         package var order: String

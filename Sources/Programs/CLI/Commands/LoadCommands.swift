@@ -46,14 +46,13 @@ struct LoadOptions: ParsableArguments, Sendable {
     static let discussion = """
         All lines are checked before the first is sent. The cluster records the load, so loading the same file \
         again sends only the lines that have not been applied yet. A line that appears in several files is applied \
-        each time, unless it has an idempotency key. If the file may conflict with an earlier load, the command \
-        prints a warning, and asks for confirmation when it runs in a terminal. The exit code is 65 if lines were \
-        refused. You can repeat --column, --ignore, --decimals, --skip-line and --key-from.
+        each time, unless it has an idempotency key. If the file may conflict with an earlier load, nothing is \
+        sent. The exit code is then 65, as it is if lines were refused. You can repeat --column, --ignore, --decimals, --skip-line and --key-from.
         """
 
     @Argument(
         help: ArgumentHelp(
-            "A CSV file with a header, or a file of JSON lines. Use - for standard input.", valueName: "file"),
+            "A CSV file with a header, JSON lines, or a JSON array. Use - for standard input.", valueName: "file"),
         completion: .file())
     var path: String
 
@@ -98,7 +97,7 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Flag(help: "Skip lines whose ID or a required value is empty.")
     var skipEmpty = false
 
-    @Flag(help: "Skip lines with a cell such as Total, Subtotal or “Total: Account”.")
+    @Flag(help: "Skip lines with a cell such as Total, Subtotal or “Total: Account”, and “ann Total” below “ann”.")
     var skipTotals = false
 
     @Flag(help: "Read quotes as ordinary characters.")
@@ -156,7 +155,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         help: ArgumentHelp(
             """
             Mark this as a new load with a label, such as a date. The file is then applied even if an earlier load \
-            had the same lines.
+            had the same lines or the same name.
             """, valueName: "text"))
     var label: String?
 
@@ -169,6 +168,13 @@ struct LoadOptions: ParsableArguments, Sendable {
             this if only those columns have changed.
             """)
     var ignoreUnused = false
+
+    @Flag(
+        help: """
+            Load the file although it disagrees with earlier loads, for example in its --decimals or in the spelling \
+            of the dates in its keys.
+            """)
+    var confirm = false
 
     @Flag(
         help: """
@@ -212,6 +218,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         options.hasNewColumns = newColumns
         options.overlap = overlap
         options.ignoresUnused = ignoreUnused
+        options.isConfirmed = confirm
         options.label = label ?? ""
         options.hasGrown = grown
         options.refusedPath = refused
@@ -233,8 +240,8 @@ struct LoadOptions: ParsableArguments, Sendable {
         let load = try checking {
             try FileLoad(path, command: command, ofKind: kind, knownKinds: kinds, options: options, progress: $0)
         }
-        // This precedes the signal handler, so that Ctrl-C at the question ends the command at once.
-        let shown = try await confirm(load)
+        for line in load.notes { note(line) }
+        let shown = Set(load.notes)
         let exitCode = Mutex<Int32?>(nil)
         try await withSignalHandler {
             try await cluster.withCluster { try await send(load, to: $0, shown: shown) { exitCode.withLock { $0 } } }
@@ -261,23 +268,6 @@ struct LoadOptions: ParsableArguments, Sendable {
         }
         let lines = "\(grouped(report.lines)) \(report.lines == 1 ? "line" : "lines")"
         show(report, text: "\(lines) checked, nothing sent")
-    }
-
-    /// Shows the notes and warnings before anything is sent. On a terminal, a warning needs the user's confirmation.
-    /// - Returns: the notes and warnings that it has shown.
-    private func confirm(_ load: FileLoad) async throws -> Set<String> {
-        let canAsk = Terminal.canAsk && path != "-"
-        guard canAsk || !output.json else { return [] }
-        let warnings = try await cluster.withCluster { try await load.warnings(in: $0) }
-        for line in load.notes { note(line) }
-        for line in warnings { StandardError.line("Warning: \(line)") }
-        if canAsk, !warnings.isEmpty {
-            StandardError.write("A load cannot be undone. Continue? [y/N] ")
-            guard ["y", "yes"].contains(readLine()?.trimmingCharacters(in: .whitespaces).lowercased()) else {
-                throw CommandFailure(.refused, "refused", "the load was not confirmed. Nothing was sent.")
-            }
-        }
-        return Set(load.notes + warnings)
     }
 
     /// Without a cluster, only the command's name can tell a built-in ledger from an application's.
@@ -342,7 +332,8 @@ struct LoadOptions: ParsableArguments, Sendable {
 
     private func showNotes(of report: FileLoad.Report, except shown: Set<String>) {
         for line in report.notes where !shown.contains(line) { note(line) }
-        for line in report.warnings where !shown.contains(line) { note("Warning: \(line)") }
+        for line in report.warnings { note("Warning: \(line)") }
+        if !report.warnings.isEmpty, !confirm { note("The load needs --confirm.") }
     }
 
     /// Not with `--json`, where standard error has only errors.
