@@ -48,7 +48,9 @@ import Testing
     }
 
     /// In these, the start of a valid input can be valid itself.
-    private static let openEnded: Set<FuzzTarget> = [.json, .note, .positions, .frames, .connection, .load, .listing, .expression]
+    private static let openEnded: Set<FuzzTarget> = [
+        .json, .note, .positions, .frames, .connection, .load, .listing, .expression,
+    ]
 
     @Test(arguments: FuzzTarget.allCases.filter { !openEnded.contains($0) })
     func `no truncated message is accepted`(target: FuzzTarget) {

@@ -86,7 +86,8 @@ import Testing
                 by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance")
             #expect(bill.map { Array($0.key.utf8) } == customers.map { Array($0.utf8) })
             #expect(bill.map(\.sum) == [190, 210, 210] && bill.map(\.count) == [19, 20, 20])
-            let parity = try await counters.groups(by: "nullif(balance % 2, 0)", as: Int?.self, max: "balance")
+            let parity = try await counters.groups(
+                by: "iif(balance % 2 = 1, 1, NULL)", as: Int?.self, max: "balance")
             #expect(parity.map(\.key) == [1, nil] && parity.map(\.max) == [19, 20])
             #expect(await code { try await counters.groups(by: "id", as: Int.self) } == .unreadableReply)
             #expect(await code { try await counters.groups(by: "", as: Int.self) } == .malformed)

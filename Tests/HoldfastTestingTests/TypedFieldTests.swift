@@ -281,7 +281,8 @@ extension Invoice {
                     "b"
                 ])
             #expect(
-                try await invoices.list(select: "count + \(7)", as: Int.self, matching: "id = \("a")").items.map(\.state) == [7]
+                try await invoices.list(select: "count + \(7)", as: Int.self, matching: "id = \("a")").items.map(
+                    \.state) == [7]
             )
             #expect(try await invoices.prepareErasure(matching: "stage != \(Invoice.Stage.listed)").count == 2)
             #expect(try await invoices.count(tag: "@acme", matching: large) == 0)

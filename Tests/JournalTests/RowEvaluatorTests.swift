@@ -43,9 +43,11 @@ extension EntitySelection {
         #expect(try holds("balance IS NULL", state: nil))
     }
 
-    @Test(arguments: [
-        ("@acme", "@acme"), ("usage:@acme:2026-12", "@acme"), ("a:@b:@c", "@b"), ("ann@example.com", nil), ("a", nil),
-    ] as [(String, String?)])
+    @Test(
+        arguments: [
+            ("@acme", "@acme"), ("usage:@acme:2026-12", "@acme"), ("a:@b:@c", "@b"), ("ann@example.com", nil),
+            ("a", nil),
+        ] as [(String, String?)])
     func `an ID gives its tag`(id: String, tag: String?) throws {
         #expect(try value("tag", id: id)?.string == tag)
     }
@@ -58,11 +60,12 @@ extension EntitySelection {
         ] { #expect(try holds(condition), "\(condition)") }
     }
 
-    @Test(arguments: [
-        (#""1.005""#, 101), (#""-1.005""#, -101), (#""1.00499""#, 100), (#""25""#, 2_500), (#""0.5""#, 50),
-        (#""92233720368547758.07""#, Int64.max),
-        (#"{"exponent":-1,"length":1,"isNegative":false,"mantissa":[95,0,0,0,0,0,0,0]}"#, 950),
-    ] as [(String, Int64)])
+    @Test(
+        arguments: [
+            (#""1.005""#, 101), (#""-1.005""#, -101), (#""1.00499""#, 100), (#""25""#, 2_500), (#""0.5""#, 50),
+            (#""92233720368547758.07""#, Int64.max),
+            (#"{"exponent":-1,"length":1,"isNegative":false,"mantissa":[95,0,0,0,0,0,0,0]}"#, 950),
+        ] as [(String, Int64)])
     func `a decimal is converted to cents exactly`(stored: String, cents: Int64) throws {
         #expect(try value("CAST(round(price * 100) AS INTEGER)", of: #"{"price":\#(stored)}"#) == .integer(cents))
     }
@@ -106,7 +109,8 @@ extension EntitySelection {
             connection.handle, "pause", 0, SQLITE_UTF8, nil, { _, _, _ in sqlite3_sleep(600) }, nil, nil, nil)
         func count(to limit: Int, of value: String) -> Int32 {
             budget.begin(stateBytes: 0)
-            let numbers = "WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < \(limit))"
+            let numbers =
+                "WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < \(limit))"
             return sqlite3_exec(connection.handle, "\(numbers) SELECT count(\(value)) FROM numbers", nil, nil, nil)
         }
         #expect(count(to: 1_000, of: "iif(n = 500, pause(), n)") == SQLITE_OK)

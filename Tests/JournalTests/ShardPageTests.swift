@@ -184,7 +184,8 @@ import Testing
             var pages: [EntityPage] = []
             repeat {
                 selection.after = Array((pages.last?.next ?? "").utf8)
-                pages.append(try reader.entities(group1, selection.typed(), changed: []) { false }.get())
+                let typed = selection.typed(n: "integer")
+                pages.append(try reader.entities(group1, typed, changed: []) { false }.get())
             } while pages.last?.next != nil
             return pages
         }

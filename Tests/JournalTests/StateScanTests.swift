@@ -3,11 +3,11 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastQueries
 import TestSupport
 import Testing
 
 @testable import HoldfastJournal
-import HoldfastQueries
 @testable import HoldfastShards
 
 /// A shard whose newest states are spread over a checkpoint, a staged checkpoint and memory, and a plain table of them.

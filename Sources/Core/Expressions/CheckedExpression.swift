@@ -68,8 +68,9 @@ package struct CheckedExpression: Sendable {
     /// `revision` too, as it shows states.
     private mutating func tree(named name: String, in state: ValueType) throws(ExpressionMistake) -> ExpressionTree {
         let isField = state.properties.contains { $0.key == name }
-        let isColumn = name == "tag" || (["id", "revision"].contains(name) && !(isField && use == .shown))
-        return try parse(isColumn ? name : "state.\(name)")
+        let isShadowed = name == "state" || (["id", "revision"].contains(name) && isField && use == .shown)
+        let isKeyword = (try? ExpressionTree(parsing: name))?.readsEntity != true
+        return try parse(isShadowed || isKeyword ? "state.\(name)" : name)
     }
 
     private mutating func translate(_ tree: ExpressionTree, by checker: inout ExpressionChecker)

@@ -132,7 +132,8 @@ struct ExpressionChecker {
         return Operand(tree, type, sql, path: path)
     }
 
-    private static func noPart(_ finding: String, of type: ValueType, isState: Bool, _ tree: Tree) -> ExpressionMistake {
+    private static func noPart(_ finding: String, of type: ValueType, isState: Bool, _ tree: Tree) -> ExpressionMistake
+    {
         let whole = isState ? "the state" : "the value in “\(tree.text)”"
         let advice = type.properties.isEmpty ? "it is \(type.kind.rawValue)" : "it has: \(names(in: type))"
         return ExpressionMistake("\(whole) has \(finding); \(advice). Write a string in single quotes")
@@ -331,7 +332,8 @@ extension ExpressionChecker.Operand {
         let name = wanted == .text ? "a string" : wanted == .real ? "a number" : "an integer"
         let advice =
             switch type.kind {
-            case .decimal, .real: "Convert it to a fixed unit, such as cents: CAST(round(\(tree.text) * 100) AS INTEGER)"
+            case .decimal, .real:
+                "Convert it to a fixed unit, such as cents: CAST(round(\(tree.text) * 100) AS INTEGER)"
             case .date, .computedDate: "Write date(…) for its day, or unixepoch(…) for its seconds since 1970"
             case .boolean: "Write iif(\(tree.text), 1, 0)"
             case .uuid, .rawValue: "Write CAST(\(tree.text) AS \(type.storedType?.rawValue ?? "")) for its stored value"

@@ -26,7 +26,8 @@ package struct ExpressionParameters: Sendable {
 
     /// - Parameter parameter: the part of the request that the expression is, for messages.
     package mutating func bind(_ expression: String, as parameter: ListParameter) throws(Failure) -> String {
-        do throws(ExpressionMistake) { return String(decoding: try bind(Array(expression.utf8)), as: UTF8.self) } catch {
+        do throws(ExpressionMistake) { return String(decoding: try bind(Array(expression.utf8)), as: UTF8.self) } catch
+        {
             throw Failure(.badExpression, "`\(parameter.rawValue)` cannot be used: \(error.reason)")
         }
     }

@@ -56,7 +56,9 @@ struct ExpressionParser {
         } while take(connective.rawValue.lowercased())
         guard parts.count > 1 else { return parts[0] }
         // This needs no types, so a client finds it before it asks for an erasure.
-        if let lone = parts.first(where: { $0.constant.map { ![.boolean(true), .boolean(false)].contains($0) } ?? false }) {
+        if let lone = parts.first(where: {
+            $0.constant.map { ![.boolean(true), .boolean(false)].contains($0) } ?? false
+        }) {
             throw ExpressionMistake(
                 "\(lone.text) is a constant where a test should be. For several values, write balance IN (0, 1), and "
                     + "for all entities, write true")
@@ -124,7 +126,8 @@ struct ExpressionParser {
         guard take("select") else { return .list(left, try items()) }
         let start = position
         for word in ["value", "from", "json_each", "("] { try expect(word) }
-        let collection = try tree(.call(.extract, try items()), from: start)
+        let arguments = try items()
+        let collection = try tree(.call(.extract, arguments), from: start)
         try expect(")")
         return .search(left, in: collection, saysValues: true)
     }
@@ -137,7 +140,8 @@ struct ExpressionParser {
         var result = try value(level: level + 1)
         while let operation = Self.operations[level].first(where: { $0.rawValue == tokens.first?.syntax }) {
             advance()
-            result = try tree(.operation(result, operation, try value(level: level + 1)), from: start)
+            let right = try value(level: level + 1)
+            result = try tree(.operation(result, operation, right), from: start)
         }
         return result
     }
@@ -188,7 +192,8 @@ struct ExpressionParser {
         guard take("(") else {
             return try tree(Self.constants[word.lowercased()].map(Tree.Form.constant) ?? .name(word), from: start)
         }
-        return try tree(try call(word.lowercased()), from: start)
+        let form = try call(word.lowercased())
+        return try tree(form, from: start)
     }
 
     private mutating func call(_ name: String) throws(ExpressionMistake) -> Tree.Form {
@@ -250,6 +255,7 @@ struct ExpressionParser {
             case "collate": "Write lower(name)"
             default: "Write tests such as balance < :limit, and join them with AND, OR and NOT"
             }
-        return ExpressionMistake("its syntax is not supported at \(place). \(advice). \(ExpressionMistake.alternatives)")
+        return ExpressionMistake(
+            "its syntax is not supported at \(place). \(advice). \(ExpressionMistake.alternatives)")
     }
 }

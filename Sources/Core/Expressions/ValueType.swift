@@ -187,7 +187,8 @@ struct ValueType: Equatable {
                 + "1970, write unixepoch(…) around the date"
         case .rawValue: list(rawValues.map { $0.string?.sqlLiteral ?? $0.description })
         case .enumeration: list(properties.map(\.key.sqlLiteral))
-        case .array, .dictionary, .pairs: "Write size(…) for its length, 'red' IN labels for a search, or its whole JSON"
+        case .array, .dictionary, .pairs:
+            "Write size(…) for its length, 'red' IN labels for a search, or its whole JSON"
         case .structure, .tuple: "Read one of its parts, as in state->>'name' or guests->>0, or write its whole JSON"
         case .null, .json, .unknown: ExpressionMistake.alternatives
         }

@@ -180,7 +180,8 @@ package final class RowEvaluator {
         guard let row = table.row else { return false }
         let isText = sqlite3_value_type(argument) == SQLITE_TEXT
         do throws(ConditionError) {
-            let result = values[position].isShown ? try Self.json(argument, of: row) : try Self.scalar(argument, of: row)
+            let result =
+                values[position].isShown ? try Self.json(argument, of: row) : try Self.scalar(argument, of: row)
             values[position].other = result
             values[position].integer = nil
         } catch {
