@@ -142,7 +142,10 @@ extension CheckedFile {
         (#"{"by":1}"#, "no member “id”"), (#"{"id":"a","by":1},"#, "line 1, column 18"),
         (#"[{"id":"a","by":1},{"id":"b","by":2}"#, "line 2: the JSON array is not closed"),
         (#"[{"id":"a","by":1},5]"#, "each element must be"), ("i\0d\0", "without a byte order mark"),
-        ("id,by\nalice,10\nbob,5\n\nExported on 3 March 2026\n", "line 5: “Exported on 3 March 2026” looks like a footer"),
+        (
+            "id,by\nalice,10\nbob,5\n\nExported on 3 March 2026\n",
+            "line 5: “Exported on 3 March 2026” looks like a footer"
+        ),
         ("id,by\nalice,10\n\nExported on March 3, 2026\n", "line 4: “Exported on March 3” looks like a footer"),
         ("id,by\na,1\na Total,1\nb,9\nc,9\n", "line 3: “a Total” looks like"), ("PK\u{3}\u{4}", "save it as CSV"),
         ("id,by\n" + String(repeating: "a,x\n", count: 12), "and 2 more"),
@@ -177,11 +180,16 @@ extension CheckedFile {
 
     @Test func `any ID is read back from the CSV that we write`() throws {
         var random = RandomGenerator(seed: firstSeed)
-        let parts = ["\"", "\\", "&", "=", " ", ",", "7", "é", "CHAR(34)", "\r", "\u{200F}", "a", String(repeating: "x", count: 59)]
+        let parts = [
+            "\"", "\\", "&", "=", " ", ",", "7", "é", "CHAR(34)", "\r", "\u{200F}", "a",
+            String(repeating: "x", count: 59),
+        ]
         for _ in 0..<300 {
             let id = (0..<Int.random(in: 1...8, using: &random)).map { _ in parts.randomElement(using: &random)! }
                 .joined()
-            #expect(try read("id,by\n\(CSV.commas.row([.text(id), .plain("1")]))\n") == [id + #"  {"by":1}"#], "seed \(firstSeed)")
+            #expect(
+                try read("id,by\n\(CSV.commas.row([.text(id), .plain("1")]))\n") == [id + #"  {"by":1}"#],
+                "seed \(firstSeed)")
         }
     }
 

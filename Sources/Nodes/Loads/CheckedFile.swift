@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 
 /// A file whose lines are all valid commands, with the hashes by which the cluster recognizes it.

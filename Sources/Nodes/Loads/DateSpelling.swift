@@ -1,4 +1,4 @@
-import HoldfastEntities
+import HoldfastPrimitives
 
 /// How a file spells the dates that its keys are made from. A spreadsheet that rewrites them changes the keys.
 ///

@@ -31,7 +31,11 @@ struct EarlierLoads {
             guard (1..<file.content.lines).contains(content.lines) else { continue }
             let start = try lines.line(at: content.lines - 1).hashes
             guard hexadecimal(start.order) == content.order else { continue }
-            if file.mayBeEqual(hexadecimal(start.unused), content.unused) { shorter = load } else { changed = load.record }
+            if file.mayBeEqual(hexadecimal(start.unused), content.unused) {
+                shorter = load
+            } else {
+                changed = load.record
+            }
         }
         guard !file.isKeyed else { return shorter }
         if let id = file.idWithSubtotals, case let record = try await table.record(id), record.plan != nil {
@@ -40,7 +44,9 @@ struct EarlierLoads {
         if file.isCorrection, shorter == nil { try await refuseSecondCorrection() }
         // Equal unused values, such as times, show which file this is, whatever other loads have its commands.
         let isIdentified = ![shorter?.record.plan?.content.unused ?? noValues, file.content.unused].contains(noValues)
-        if let changed, changed.lines > shorter?.record.lines ?? 0, !isIdentified {
+        if let changed, changed.lines > shorter?.record.lines ?? 0, !isIdentified,
+            options.hasGrown || changed.lines >= file.linesForEvidence ?? .max
+        {
             throw file.similar(
                 "begins with the \(counted(changed.lines, "command")) of a load at \(changed.time), but differs there "
                     + "in unused columns. If it is that file, --grown --ignore-unused sends only the rest")

@@ -160,7 +160,8 @@ struct LineSender: Sendable {
             if !list.undelivered.isEmpty {
                 outcome.undelivered.append((index, line, list.undelivered.map(\.description).joined(separator: "; ")))
             } else if end.hasDrops == true {
-                outcome.undelivered.append((index, line, "an operator dropped a change of its `also` with `outbox drop`"))
+                outcome.undelivered.append(
+                    (index, line, "an operator dropped a change of its `also` with `outbox drop`"))
             } else if !list.complete {
                 outcome.unconfirmed.append((line, "the ledger no longer lists its refused changes"))
             }

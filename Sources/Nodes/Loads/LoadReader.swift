@@ -36,7 +36,7 @@ struct LoadReader {
     /// The last row that is no subtotal.
     private var previousCells: [LoadCell] = []
     private var followsBlankLine = false
-    /// The last command, if only its ID has a space and only it follows a blank line.
+    /// The last command, if only its ID has three words, and only it follows a blank line.
     private var footer: (isRuledOut: Bool, line: LoadLine?) = (false, nil)
     private var jsonColumns: [String: LoadTarget.Column] = [:]
 
@@ -329,9 +329,9 @@ struct LoadReader {
         if !hasLineEnd { checkEnd(after: row.count, number: number) }
         checkWidth(of: row, parsed, csv)
         // “Exported on March 3, 2026” is a valid command.
-        let hasSpace = parsed.line.id.contains(UInt8(ascii: " "))
-        let mayBeFooter = hasSpace && followsBlankLine && !isFirst && !footer.isRuledOut
-        footer = (footer.isRuledOut || hasSpace || followsBlankLine, mayBeFooter ? parsed.line : nil)
+        let isPhrase = parsed.line.id.count { $0 == UInt8(ascii: " ") } > 1
+        let mayBeFooter = isPhrase && followsBlankLine && !isFirst && !footer.isRuledOut && parsed.amount != nil
+        footer = (footer.isRuledOut || isPhrase || followsBlankLine, mayBeFooter ? parsed.line : nil)
         if keepsSource {
             parsed.line.source = Array(csv.row(cells.filter { $0.column.role != .note }.map(\.written)).utf8)
         }

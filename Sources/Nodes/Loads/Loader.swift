@@ -55,7 +55,8 @@ struct Loader {
         guard report.warnings.isEmpty || options.isConfirmed else {
             throw OperationFailure(
                 .refused, "similar-load",
-                "\(report.warnings.joined(separator: " ")) If the file is right as it is, add --confirm. Nothing was sent.")
+                "\(report.warnings.joined(separator: " ")) If the file is right as it is, add --confirm. Nothing was sent."
+            )
         }
         var claim = 0
         while record.plan == nil {
@@ -255,9 +256,13 @@ struct Loader {
         }
         let refused = steps.flatMap(\.refused).sorted()
         let reason = "an earlier run has refused it, or skipped it as doubtful"
-        for index in refused.prefix(Self.refusalsShownMax) { show(reason, of: try lines.line(at: index).line, as: .earlier) }
+        for index in refused.prefix(Self.refusalsShownMax) {
+            show(reason, of: try lines.line(at: index).line, as: .earlier)
+        }
         // An existing file may have the reasons, or corrections.
-        guard let path = options.refusedPath, refusedFile == nil, !refused.isEmpty, access(path, F_OK) != 0 else { return }
+        guard let path = options.refusedPath, refusedFile == nil, !refused.isEmpty, access(path, F_OK) != 0 else {
+            return
+        }
         refusedFile = try RefusedLines(path: path, of: file, keeping: 0)
         for step in steps.sorted(by: { $0.refused.lexicographicallyPrecedes($1.refused) }) {
             let found = try step.refused.map { ($0, try lines.line(at: $0).line, RefusedLines.warning + reason) }
