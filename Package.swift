@@ -234,8 +234,8 @@ let package = Package(
         .module(
             "API/HoldfastS3",
             [
-                "HoldfastArchive", "HoldfastOperations", "HoldfastProcesses", .asyncHTTPClient, .crypto, .nioCore,
-                .nioHTTP1, .nioPosix, .nioSSL,
+                "HoldfastArchive", "HoldfastOperations", "HoldfastPrimitives", "HoldfastProcesses", .asyncHTTPClient,
+                .crypto, .nioCore, .nioHTTP1, .nioPosix, .nioSSL,
             ]),
 
         // Read models in SQLite. Only packages that import it build GRDB.

@@ -11,7 +11,7 @@ COPY --from=build /release /
 
 FROM debian:bookworm-slim
 # Like /tmp, /data is open to every user, so that the container runs with any --user.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates sqlite3 tzdata && rm -rf /var/lib/apt/lists/* && \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates sqlite3 && rm -rf /var/lib/apt/lists/* && \
     install -d -o 7400 -g 0 -m 1777 /data
 COPY --from=release /usr /usr/local
 # With a read-only root, `journal verify` and commands that fetch credentials still need a place for their files.

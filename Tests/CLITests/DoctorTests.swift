@@ -41,19 +41,6 @@ import Testing
         #expect(!text(MachineChecks(sqlite: "3.38.0", openFiles: .max).findings).contains("older than"))
     }
 
-    @Test func `the doctor says which time zone rules are in use`() {
-        var survey = ZoneDatabase(folder: "/nowhere").survey()
-        survey.builtInVersion = "2025b"
-        func line() -> String { Finding(timeZones: survey).line(hasColor: false) }
-        #expect(line().hasPrefix("note") && line().contains("the program's own rules (2025b), as /nowhere has none"))
-        (survey.usable, survey.version) = (400, "2026c")
-        #expect(line().hasPrefix("ok") && line().hasSuffix("the rules in /nowhere (2026c)"))
-        survey.version = "2024a"
-        #expect(line().hasPrefix("note") && line().contains("older than the program's own rules (2025b)"))
-        survey.flaws = ["Europe/Berlin": "it ends too early", "Europe/Rome": "it ends too early"]
-        #expect(line().hasPrefix("problem") && line().contains("Berlin cannot be used: it ends too early"))
-    }
-
     @Test func `a low limit of open files is a problem`() {
         func finding(_ count: UInt64) -> Finding { MachineChecks(sqlite: "3.53.0", openFiles: count).findings[1] }
         #expect(!finding(128).well)

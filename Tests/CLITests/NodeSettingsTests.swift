@@ -150,6 +150,13 @@ import Testing
         #expect(resolved.sources["http"] == nil)
     }
 
+    @Test func `a file is read as editors and people write it`() async throws {
+        #expect(try await settings("\u{FEFF}{\"data\":\"d\"}").data == "d")
+        #expect(try await settings(#"{"data": "d", "shards": "12"}"#).shards == 12)
+        #expect(try await settings("{\r\n\t\"data\": \"a\\/b\",\r\n\t\"shards\": 3\r\n}\r\n").data == "a/b")
+        #expect(try await resolve("data: d\nlog-level: INFO\n", form: "yaml").settings.logLevel == .info)
+    }
+
     @Test func `an unknown key is an error`() async {
         await refuses("did you mean seeds?") { _ = try await resolve(#"{"data": "d", "sheds": 10}"#) }
         await refuses("`sheds`") { _ = try await resolve("sheds: 10", form: "yaml") }
@@ -167,10 +174,10 @@ import Testing
     }
 
     @Test(arguments: [
-        "", "[]", "{", #"{"data": 7}"#, #"{"data": {"a": "b"}}"#, #"{"data": null}"#, #"{"log-level": "loud"}"#,
+        "[]", "{", #"{"data": {"a": "b"}}"#, #"{"data": null}"#, #"{"log-level": "loud"}"#,
         #"{"data": "a", "data": "b"}"#,
-        #"{"shards": "three"}"#, #"{"shards": 1.5}"#, #"{"seeds": 1}"#, #"{"seeds": [1]}"#, #"{"insecure": "yes"}"#,
-        #"{"kinds": [1]}"#, #"{"data": ["a"]}"#,
+        #"{"shards": "three"}"#, #"{"shards": 1.5}"#, #"{"seeds": [[1]]}"#, #"{"insecure": "yes"}"#,
+        #"{"kinds": [{}]}"#, #"{"data": ["a"]}"#,
     ])
     func `invalid JSON settings are refused, naming the file`(_ json: String) async {
         await refuses("the configuration file") { _ = try await settings(json) }

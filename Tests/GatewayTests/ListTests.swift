@@ -37,7 +37,8 @@ import Testing
                 #expect(part.body == #"{"entities":[{"id":"c24","revision":1,"state":\#(state)}],"next":null}"#)
             }
             for select in [
-                "none", "a,,b", "balance,balance", "1,2+3", "a%00", "x'ff'", "cast(x'ff'+AS+text)", "hex(zeroblob(600000))",
+                "none", "a,,b", "balance,balance", "1,2+3", "a%00", "x'ff'", "cast(x'ff'+AS+text)",
+                "hex(zeroblob(600000))",
                 "(SELECT+sql+FROM+sqlite_master)", String(repeating: "a", count: 1_025),
             ] { #expect(try await list("?select=\(select)", at: address).errorCode == "bad-expression", "\(select)") }
             for limit in [1, 7, 25] {

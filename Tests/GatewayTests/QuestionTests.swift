@@ -72,7 +72,7 @@ import Testing
                 ("entities/counter?sum=balance", "malformed", "not known"),
                 ("entities/counter?order-by=balance+down", "bad-expression", "syntax"),
                 ("entities/counter?order-by=balance&after=AQAA", "malformed", "one page"),
-                ("entities/counter/a1?at=2026-12-22", "malformed", "with its zone"),
+                ("entities/counter/a1?at=2026-12-32", "malformed", "with its zone"),
                 ("entities/counter/a1?at=2026-12-22T00:00:00Z&revision=1", "malformed", "either"),
             ] {
                 let answer = try await ask("GET", path)

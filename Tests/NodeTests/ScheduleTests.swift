@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastEntities
 
-/// When cron expressions are due, with this machine's time zone rules.
+/// When cron expressions are due, with Foundation's time zone rules.
 @Suite(.queued) struct ScheduleTests {
     /// The first times after `start` at which an expression is due.
     private func occasions(_ cron: String, _ zone: String, after start: String, _ count: Int) throws -> [String] {

@@ -1,4 +1,5 @@
 public import Foundation
+import HoldfastPrimitives
 
 /// A type that can be a statement's parameter or a column's value.
 public protocol PostgreSQLValue {
@@ -44,10 +45,7 @@ extension Decimal: PostgreSQLValue {
 
 /// `bytea`.
 extension Data: PostgreSQLValue {
-    public var postgreSQLText: String {
-        let digits = Array("0123456789abcdef".utf8)
-        return "\\x" + String(decoding: flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
-    }
+    public var postgreSQLText: String { "\\x" + hexadecimal(bytes: self) }
 
     public init?(postgreSQLText text: String) {
         let digits = Array(text.utf8.dropFirst(2))

@@ -1,5 +1,6 @@
 import Crypto
 import Foundation
+import HoldfastPrimitives
 
 /// AWS Signature Version 4, for the `Authorization` header.
 struct Signature {
@@ -14,7 +15,7 @@ struct Signature {
     var region: String
     var service = "s3"
 
-    static let emptyBodyHash = hex(SHA256.hash(data: Data()))
+    static let emptyBodyHash = hexadecimal(bytes: SHA256.hash(data: Data()))
 
     /// The headers to send: those above, the time, the session token if there is one, and `authorization`.
     func signedHeaders(with keys: Credentials, at now: Date) -> [String: String] {
@@ -28,13 +29,14 @@ struct Signature {
         let request = [method, path, queryText, lines, names, bodyHash].joined(separator: "\n")
         let scope = [String(time.prefix(8)), region, service, "aws4_request"]
         let scopeText = scope.joined(separator: "/")
-        let text = "AWS4-HMAC-SHA256\n\(time)\n\(scopeText)\n" + Self.hex(SHA256.hash(data: Data(request.utf8)))
+        let text =
+            "AWS4-HMAC-SHA256\n\(time)\n\(scopeText)\n" + hexadecimal(bytes: SHA256.hash(data: Data(request.utf8)))
         let code = (scope + [text]).reduce(Data(("AWS4" + keys.secretKey).utf8)) { key, part in
             Data(HMAC<SHA256>.authenticationCode(for: Data(part.utf8), using: SymmetricKey(data: key)))
         }
         headers["authorization"] =
             "AWS4-HMAC-SHA256 Credential=\(keys.accessKey)/\(scopeText), SignedHeaders=\(names), "
-            + "Signature=\(Self.hex(code))"
+            + "Signature=\(hexadecimal(bytes: code))"
         return headers
     }
 
@@ -46,16 +48,7 @@ struct Signature {
 
     /// Percent-encodes all but ASCII letters, digits, `-._~` and the characters of `keeping`.
     static func encoded(_ text: String, keeping: String = "") -> String {
-        text.utf8.map { byte in
-            let character = Character(Unicode.Scalar(byte))
-            let isKept =
-                character.isASCII
-                && (character.isLetter || character.isNumber || ("-._~" + keeping).contains(character))
-            return isKept ? String(character) : "%" + hex([byte]).uppercased()
-        }.joined()
-    }
-
-    static func hex(_ bytes: some Sequence<UInt8>) -> String {
-        bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        let kept = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~" + keeping
+        return text.addingPercentEncoding(withAllowedCharacters: CharacterSet(charactersIn: kept)) ?? text
     }
 }

@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import Crypto
 import Foundation
+import HoldfastPrimitives
 import NIOCore
 
 /// A request's body. Its length and hashes are sent first, which every server accepts, and lets it detect damage.
@@ -13,7 +14,7 @@ struct Upload: Sendable {
 
     init(_ bytes: [UInt8]) {
         self.bytes = bytes
-        hash = Signature.hex(SHA256.hash(data: bytes))
+        hash = hexadecimal(bytes: SHA256.hash(data: bytes))
         md5 = Data(Insecure.MD5.hash(data: bytes)).base64EncodedString()
     }
 

@@ -83,7 +83,7 @@ private struct ZoneClocks {
     }
 }
 
-/// The rules of time zones. Core has none: `HoldfastNode` makes this conform to `TimeZoneRules`.
+/// The rules of time zones. Core has none: `HoldfastClient` makes this conform to `TimeZoneRules`.
 package enum TimeZones {}
 
 /// A source of time zone rules.

@@ -122,9 +122,18 @@ public struct UniqueID: Hashable, Comparable, Sendable, CustomStringConvertible 
 }
 
 /// Sixteen lower-case hexadecimal digits.
-public func hexadecimal(_ value: UInt64) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: 16 - digits.utf8.count) + digits
+public func hexadecimal(_ value: UInt64) -> String { withUnsafeBytes(of: value.bigEndian) { hexadecimal(bytes: $0) } }
+
+/// Two lower-case hexadecimal digits for each byte.
+package func hexadecimal(bytes: some Sequence<UInt8>) -> String {
+    func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10) }
+    var digits: [UInt8] = []
+    digits.reserveCapacity(2 * bytes.underestimatedCount)
+    for byte in bytes {
+        digits.append(digit(byte >> 4))
+        digits.append(digit(byte & 15))
+    }
+    return String(decoding: digits, as: UTF8.self)
 }
 
 extension UniqueID: Codable {

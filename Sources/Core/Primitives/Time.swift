@@ -92,6 +92,19 @@ extension WallTime {
         let milliseconds = (time.fraction + [0, 0, 0]).prefix(3).reduce(0) { $0 * 10 + Int64($1) }
         self.init(milliseconds: time.seconds * 1_000 + milliseconds)
     }
+
+    /// The millisecond of its day in UTC for which a date stands. A range of dates includes both of its days.
+    package enum DayEnd: String {
+        case first = "T00:00:00Z"
+        case last = "T23:59:59.999Z"
+    }
+
+    /// What a person gives as a time: one with its zone, which may be `+01` as in PostgreSQL, or a date.
+    package init?(timeOrDate text: String, _ end: DayEnd) {
+        guard let time = [text, text + end.rawValue, text + ":00"].lazy.compactMap({ WallTime(iso8601: $0) }).first
+        else { return nil }
+        self = time
+    }
 }
 
 /// A time in UTC as ISO 8601 and RFC 3339 write it, in the Gregorian calendar of all years: `2026-03-01T12:00:00.123Z`.

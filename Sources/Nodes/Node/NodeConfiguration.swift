@@ -2,7 +2,7 @@ internal import CHoldfastPlatform
 internal import Foundation
 internal import HoldfastClient
 public import HoldfastEngine
-package import HoldfastEntities
+internal import HoldfastEntities
 package import HoldfastPrimitives
 internal import HoldfastTestSwitches
 public import Logging
@@ -66,10 +66,6 @@ public struct NodeConfiguration: Sendable {
     public init(dataDirectory: String) {
         self.dataDirectory = dataDirectory
     }
-}
-
-extension TimeZones: TimeZoneRules {
-    package static func offset(of zone: String) -> ((_ time: Int64) -> Int64)? { ZoneDatabase.machine.offset(of: zone) }
 }
 
 /// Reads the system's random numbers 32 at a time, which saves system calls for each command. Used by one thread.

@@ -61,12 +61,12 @@ package struct AccessTokens: Codable, Hashable, Sendable {
     {
         guard !tokens.contains(where: { $0.name == name }) else { return nil }
         var generator = SystemRandomNumberGenerator()
-        let secret = Self.prefix + (0..<4).map { _ in Self.hex(generator.next()) }.joined()
+        let secret = Self.prefix + (0..<4).map { _ in hexadecimal(generator.next()) }.joined()
         let digest = secret.withBytes(SHA256.hash).bytes
         tokens.append(
             Token(
                 name: name, role: role, limits: limits.isEmpty ? nil : limits,
-                sha256: digest.map { Self.hex($0) }.joined(), created: created))
+                sha256: hexadecimal(bytes: digest), created: created))
         return secret
     }
 
@@ -75,13 +75,6 @@ package struct AccessTokens: Codable, Hashable, Sendable {
         let count = tokens.count
         tokens.removeAll { $0.name == name }
         return tokens.count < count
-    }
-
-    // MARK: Hashes
-
-    private static func hex(_ number: some FixedWidthInteger & UnsignedInteger) -> String {
-        let digits = String(number, radix: 16)
-        return String(repeating: "0", count: number.bitWidth / 4 - digits.count) + digits
     }
 }
 

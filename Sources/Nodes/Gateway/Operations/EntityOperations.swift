@@ -162,8 +162,8 @@ extension Parameter {
     fileprivate static let at = Parameter(
         "at",
         """
-        Return the state after the events that were recorded up to this time. This cannot be combined with \
-        `revision`.
+        Return the state after the events that were recorded up to this time, or to the end of this day in UTC. This \
+        cannot be combined with `revision`.
         """,
         ["type": "string", "format": "date-time"])
 }
@@ -172,9 +172,9 @@ private func state(_ request: APIRequest) throws -> AnswerStep {
     let wanted = try request.number(.revision)
     if let text = request.text(.at) {
         guard wanted == nil else { throw GatewayError.malformed("give either at or revision") }
-        guard let time = WallTime(iso8601: text) else {
+        guard let time = WallTime(timeOrDate: text, .last) else {
             throw GatewayError.malformed(
-                "at is “\(text.prefix(100))”; it must be a time with its zone, as in 2026-12-22T00:00:00Z. In a URL, + is %2B"
+                "at is “\(text.prefix(100))”; it must be a date, or a time with its zone, as in 2026-12-22T00:00:00Z. In a URL, + is %2B"
             )
         }
         // Checked, although every read of a time is linearizable.

@@ -188,15 +188,16 @@ struct ArchiveFetch: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Fetch only events recorded at or after this time: 2026-03-01T12:00:00Z, or 10m for ten minutes ago.",
+            "Fetch only events recorded at or after this time: 2026-03-01, 2026-03-01T12:00:00Z, or 10m ago.",
             valueName: "time"
         ),
-        transform: { try PastMoment($0, now: Date()).time })
+        transform: { try PastMoment($0, now: Date(), day: .first).time })
     var since: WallTime?
 
     @Option(
-        help: ArgumentHelp("Fetch only events recorded at or before this time.", valueName: "time"),
-        transform: { try PastMoment($0, now: Date()).time })
+        help: ArgumentHelp(
+            "Fetch only events recorded at or before this time, or the end of this day in UTC.", valueName: "time"),
+        transform: { try PastMoment($0, now: Date(), day: .last).time })
     var until: WallTime?
 
     @Flag(

@@ -170,10 +170,10 @@ struct JournalRestore: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             Restore only entries that were recorded up to this time: 2026-03-01T12:00:00Z, or 10m for ten minutes \
-            ago (s, m, h, d).
+            ago (s, m, h, d). A date means the end of that day in UTC.
             """,
             valueName: "time"),
-        transform: { try PastMoment($0, now: Date()).time })
+        transform: { try PastMoment($0, now: Date(), day: .last).time })
     var until: WallTime?
 
     @Option(

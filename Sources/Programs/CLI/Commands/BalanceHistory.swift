@@ -28,9 +28,9 @@ struct BalanceHistory<Kind: BalanceKind>: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Include only changes at or after this time: 2026-12-01T00:00:00Z, or 3d for three days ago.",
+            "Include only changes at or after this time: 2026-12-01, 2026-12-01T12:00:00Z, or 3d ago.",
             valueName: "time"),
-        transform: { try PastMoment($0, now: Date()).time })
+        transform: { try PastMoment($0, now: Date(), day: .first).time })
     var since: WallTime?
 
     @Option(number: "Include only the newest so many changes.", in: 1...UInt64.max)

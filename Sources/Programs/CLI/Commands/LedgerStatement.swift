@@ -23,14 +23,15 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Include only events recorded at or after this time: 2026-12-01T00:00:00Z, or 3d for three days ago.",
+            "Include only events recorded at or after this time: 2026-12-01, 2026-12-01T12:00:00Z, or 3d ago.",
             valueName: "time"),
-        transform: { try PastMoment($0, now: Date()).time })
+        transform: { try PastMoment($0, now: Date(), day: .first).time })
     var since: WallTime?
 
     @Option(
-        help: ArgumentHelp("Include only events recorded at or before this time.", valueName: "time"),
-        transform: { try PastMoment($0, now: Date()).time })
+        help: ArgumentHelp(
+            "Include only events recorded at or before this time, or the end of this day in UTC.", valueName: "time"),
+        transform: { try PastMoment($0, now: Date(), day: .last).time })
     var until: WallTime?
 
     @OptionGroup var cluster: ClusterOptions

@@ -50,7 +50,6 @@ struct DoctorCommand: AsyncParsableCommand {
             if !output.json { StandardOutput.flush() }
         }
         add(MachineChecks.read().findings)
-        add([Finding(timeZones: ZoneDatabase.machine.survey())])
         let configuration = await ConfigurationChecks.read(
             file: config, data: data, environment: ProcessInfo.processInfo.environment)
         add(configuration.findings)
@@ -98,7 +97,6 @@ struct Finding: Encodable, Hashable {
     enum Check: String, Encodable, CaseIterable {
         case sqlite
         case openFiles = "open-files"
-        case timeZones = "time-zones"
         case system
         case configuration, certificates, folder, journal
         case fileSystem = "file-system"
@@ -210,29 +208,6 @@ struct MachineChecks {
                 .openFiles, message + "; each connection takes one, and further connections have to wait", advice)
         }
         return .ok(.openFiles, message)
-    }
-}
-
-extension Finding {
-    /// Says which rules cron timers and `day(in:)` follow.
-    init(timeZones survey: ZoneDatabase.Survey) {
-        let builtIn = "the program's own rules (\(survey.builtInVersion))"
-        if let (zone, reason) = survey.flaws.min(by: { $0.key < $1.key }) {
-            let others = survey.flaws.count > 1 ? " and \(survey.flaws.count - 1) more" : ""
-            self = .problem(
-                .timeZones,
-                "\(survey.folder)/\(zone) cannot be used: \(reason). For that zone\(others), timers follow \(builtIn)",
-                "Install the package tzdata again.")
-        } else if survey.usable == 0 {
-            self = .ok(
-                .timeZones, "timers follow \(builtIn), as \(survey.folder) has none",
-                "Install the package tzdata to get later changes of the rules.")
-        } else {
-            let message = "timers follow the rules in \(survey.folder) (\(survey.version ?? "unknown version"))"
-            let isOlder = survey.version.map { $0 < survey.builtInVersion } ?? false
-            self = .ok(
-                .timeZones, message, isOlder ? "They are older than \(builtIn): update the package tzdata." : nil)
-        }
     }
 }
 

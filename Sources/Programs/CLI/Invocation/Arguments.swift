@@ -104,18 +104,18 @@ struct Period: Hashable, CustomStringConvertible {
     }
 }
 
-/// A time on the command line: ISO 8601, or how long ago: `90s`, `10m`, `2h`, `3d`.
+/// A time on the command line: ISO 8601, a date, or how long ago: `90s`, `10m`, `2h`, `3d`.
 struct PastMoment: Hashable {
     let time: WallTime
 
-    init(_ text: String, now: Date) throws(ValidationError) {
-        if let time = WallTime(iso8601: text) {
+    init(_ text: String, now: Date, day end: WallTime.DayEnd) throws(ValidationError) {
+        if let time = WallTime(timeOrDate: text, end) {
             self.time = time
             return
         }
         guard let ago = Period(text) else {
             throw ValidationError(
-                "it must be an ISO 8601 time in UTC (2026-03-01T12:00:00Z or 2026-03-01T12:00:00.123Z), or how "
+                "it must be a date (2026-03-01), an ISO 8601 time with its zone (2026-03-01T12:00:00Z), or how "
                     + "long ago it was: 90s, 10m, 2h or 3d.")
         }
         time = WallTime(milliseconds: Int64((now.timeIntervalSince1970 * 1_000).rounded()) - ago.seconds * 1_000)

@@ -12,17 +12,8 @@ struct PastOptions: ParsableArguments {
 
         /// The value on a day includes that day's changes, so a date stands for its last millisecond.
         init(_ text: String, now: Date) throws(ValidationError) {
-            if let end = WallTime(iso8601: text + "T23:59:59.999Z") {
-                moment = Moment(end)
-                date = text
-            } else if let past = try? PastMoment(text, now: now) {
-                moment = Moment(past.time)
-                date = nil
-            } else {
-                throw ValidationError(
-                    "it must be a date (2026-03-01), an ISO 8601 time with its zone (2026-03-01T12:00:00Z), or how "
-                        + "long ago it was: 90s, 10m, 2h or 3d.")
-            }
+            moment = Moment(try PastMoment(text, now: now, day: .last).time)
+            date = WallTime(iso8601: text + WallTime.DayEnd.last.rawValue) == nil ? nil : text
         }
     }
 

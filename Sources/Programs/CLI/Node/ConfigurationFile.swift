@@ -1,5 +1,4 @@
 import Foundation
-import HoldfastJSON
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
@@ -7,8 +6,7 @@ import Yams
 
 /// A configuration file in YAML or JSON: a flat mapping of settings.
 ///
-/// Read once, as it may be a pipe (`--config <(…)`, `/dev/stdin`). The file's extension decides the format; without
-/// one, text that starts an object is JSON.
+/// Read once, as it may be a pipe (`--config <(…)`, `/dev/stdin`). JSON is a subset of YAML, so Yams reads both.
 struct ConfigurationFile {
     var path: String
 
@@ -18,9 +16,27 @@ struct ConfigurationFile {
     /// By key, each of its setting's type.
     /// - Throws: for a file that cannot be read, is invalid, or has unknown keys.
     func values() throws(CommandFailure) -> [String: any Sendable] {
-        let bytes = try read()
-        guard String(validating: bytes, as: UTF8.self) != nil else { throw unusable("it has bytes that are not UTF-8") }
-        return try checked(isYAML(bytes) ? try yaml(bytes) : try json(bytes))
+        guard let text = String(validating: try read(), as: UTF8.self) else {
+            throw unusable("it has bytes that are not UTF-8")
+        }
+        let root: Yams.Node?
+        do { root = try Yams.compose(yaml: text) } catch { throw unusable("\(error)") }
+        guard let root else { return [:] }
+        guard let mapping = root.mapping else { throw unusable("it must be a mapping of settings") }
+        let known = Setting.all.map(\.key)
+        var values: [String: any Sendable] = [:]
+        for pair in mapping {
+            let key = pair.key.string ?? ""
+            guard let setting = Setting.all.first(where: { $0.key == key }) else {
+                let guess = NearestName.of(key, among: known).map { "did you mean \($0)? " } ?? ""
+                throw unusable("there is no setting `\(key)`; \(guess)there are \(known.joined(separator: ", "))")
+            }
+            guard let value = Self.content(pair.value, setting.type) else {
+                throw unusable("`\(key)` must be \(setting.type)")
+            }
+            guard values.updateValue(value, forKey: key) == nil else { throw unusable("`\(key)` is given twice") }
+        }
+        return values
     }
 
     private func read() throws(CommandFailure) -> [UInt8] {
@@ -33,62 +49,15 @@ struct ConfigurationFile {
         }
     }
 
-    private func isYAML(_ bytes: [UInt8]) -> Bool {
-        if path.hasSuffix(".yaml") || path.hasSuffix(".yml") { return true }
-        if path.hasSuffix(".json") { return false }
-        return bytes.first { ![0x20, 0x09, 0x0A, 0x0D].contains($0) } != UInt8(ascii: "{")
-    }
-
     private func unusable(_ reason: String) -> CommandFailure {
         .usage("the configuration file \(path) cannot be used: \(reason)")
     }
 
-    // MARK: Keys
-
-    /// A key of the file and its value, of the type that settings expect; nil for a mapping, an empty value or a wrong
-    /// type.
-    private struct Entry {
-        var key: String
-        var value: (Setting.ValueType) -> (any Sendable)?
-    }
-
-    private func json(_ bytes: [UInt8]) throws(CommandFailure) -> [Entry] {
-        do throws(JSONError) {
-            guard let object = try JSONValue.parse(bytes).object else {
-                throw JSONError(.invalidValue, "it must be an object", path: "")
-            }
-            return object.members.map { member in Entry(key: member.key) { Self.content(member.value, $0) } }
-        } catch {
-            throw unusable("\(error)")
-        }
-    }
-
-    private static func content(_ value: JSONValue, _ type: Setting.ValueType) -> (any Sendable)? {
-        switch type {
-        case .text, .word: return value.string
-        case .flag: return value.bool
-        case .number: return WholeNumber.parse(value.description, as: Int.self)
-        case .list, .names:
-            guard let array = value.array else { return value.string.flatMap(type.value(of:)) }
-            return items(array.map(\.string), as: type)
-        }
-    }
-
-    private func yaml(_ bytes: [UInt8]) throws(CommandFailure) -> [Entry] {
-        do {
-            guard let node = try Yams.compose(yaml: String(decoding: bytes, as: UTF8.self)) else { return [] }
-            guard let mapping = node.mapping else { throw unusable("it must be a mapping of settings") }
-            return mapping.map { pair in Entry(key: pair.key.string ?? "") { Self.content(pair.value, $0) } }
-        } catch let failure as CommandFailure {
-            throw failure
-        } catch {
-            throw unusable("\(error)")
-        }
-    }
-
+    /// Nil for a mapping, an empty value or a wrong type.
     private static func content(_ node: Yams.Node, _ type: Setting.ValueType) -> (any Sendable)? {
         switch type {
-        case .text, .word: return node.null == nil ? node.scalar?.string : nil
+        case .text: return node.null == nil ? node.scalar?.string : nil
+        case .word: return node.null == nil ? node.scalar?.string.lowercased() : nil
         case .flag: return node.bool
         case .number: return node.scalar.flatMap { WholeNumber.parse($0.string, as: Int.self) }
         case .list, .names:
@@ -103,23 +72,5 @@ struct ConfigurationFile {
         guard texts.count == items.count else { return nil }
         if type == .names { return texts.joined(separator: ",") }
         return texts
-    }
-
-    private func checked(_ entries: [Entry]) throws(CommandFailure) -> [String: any Sendable] {
-        let known = Setting.all.map(\.key)
-        var values: [String: any Sendable] = [:]
-        for entry in entries {
-            guard let setting = Setting.all.first(where: { $0.key == entry.key }) else {
-                let guess = NearestName.of(entry.key, among: known).map { "did you mean \($0)? " } ?? ""
-                throw unusable("there is no setting `\(entry.key)`; \(guess)there are \(known.joined(separator: ", "))")
-            }
-            guard let value = entry.value(setting.type) else {
-                throw unusable("`\(entry.key)` must be \(setting.type)")
-            }
-            guard values.updateValue(value, forKey: entry.key) == nil else {
-                throw unusable("`\(entry.key)` is given twice")
-            }
-        }
-        return values
     }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProcesses
 
 /// The commands whose callers never got a final response, with what the journals prove about them.
@@ -98,6 +99,6 @@ struct UnansweredReport: Encodable, Sendable {
     /// A text in SQL that is also safe within a shell's double quotes.
     static func literal(_ text: String) -> String {
         let isPlain = text.utf8.allSatisfy { (0x20..<0x7F).contains($0) && !#"'"$`\!"#.utf8.contains($0) }
-        return isPlain ? "'\(text)'" : "CAST(x'\(text.utf8.map { String(format: "%02x", $0) }.joined())' AS TEXT)"
+        return isPlain ? "'\(text)'" : "CAST(x'\(hexadecimal(bytes: text.utf8))' AS TEXT)"
     }
 }
