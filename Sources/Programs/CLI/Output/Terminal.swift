@@ -6,9 +6,6 @@ import Synchronization
 enum Terminal {
     static var isOutput: Bool { isatty(STDOUT_FILENO) == 1 }
 
-    /// Whether a person can see a question and reply. A background job would be suspended if it read the terminal.
-    static var canAsk: Bool { StandardError.isTerminal && tcgetpgrp(STDIN_FILENO) == getpgrp() }
-
     /// The terminal's columns; 80 if unknown.
     static var columns: Int {
         for file in [STDOUT_FILENO, STDERR_FILENO, STDIN_FILENO] {
