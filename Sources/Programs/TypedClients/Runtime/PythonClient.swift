@@ -791,12 +791,14 @@ class Aggregated(TypedDict):
 class Erased(TypedDict):
     """The entity is no longer served.
 
-    `clean` has the nodes that have overwritten it, and `pending` the others, each with `node` and `reason`.
+    `clean` has the nodes that have overwritten it, and `pending` the others, each with `node` and `reason`. The data is
+    gone from every node only if `pending` is empty. Otherwise do not erase again: `advice` says how to wait.
     """
 
     receipt: dict[str, Any]
     clean: list[int]
     pending: list[dict[str, Any]]
+    advice: NotRequired[str]
 
 
 class Recorded(TypedDict, Generic[_Type, _Data]):

@@ -284,7 +284,10 @@ export interface AggregatedGroup extends Omit<Aggregated, "groups"> {
 export interface Erased {
   receipt: { shard: string; index: number; term: number; revision: number };
   clean: number[];
+  /** The data is gone from every node only if this is empty. Otherwise do not erase again. */
   pending: Array<{ node: number; reason: string }>;
+  /** Set if nodes are pending: says how to wait for them. */
+  advice?: string;
 }
 
 // The options of a client and of its calls.
