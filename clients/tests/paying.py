@@ -1,4 +1,4 @@
-"""The load and the check for the service of the guide to ledgers: `paying.py call PORT` and `paying.py check`.
+"""The load and the check for service.py: `paying.py call PORT` and `paying.py check`.
 
 The load is killed with the service, so it notes each answer in a file, and then repeats only the calls without one.
 """
@@ -43,7 +43,7 @@ def call(number: int, port: int) -> None:
         time.sleep(0.1)
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
         with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
-            connection.request("POST", f"/chat/{org}/{user}?call=call-{number}&prompt={prompt}")
+            connection.request("POST", f"/chat/{org}/{user}?call=call-{number}&day=2026-12-31&prompt={prompt}")
             status = connection.getresponse().status
     if number % 10 == 0:
         with contextlib.suppress(Refused):

@@ -19,51 +19,10 @@ from holdfast.testing import LocalNode
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
-ATOMIC_SERVICE = Path(__file__).with_name("atomic_service.py").read_text()
 [ALERT] = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
 [MOVE] = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
-# A service that also adds each cost to a counter.
-SERVICE = '''
-import asyncio
-import os
-from datetime import UTC, datetime
-from typing import Annotated
-
-from fastapi import FastAPI, HTTPException, Query
-from holdfast import AsyncClient, LedgerEstimate, Refused
-
-app = FastAPI()
-client = AsyncClient(os.environ["HOLDFAST_URLS"])
-
-
-async def ask_model(prompt: str) -> tuple[str, int]:
-    """Stands in for the real work. Returns the answer and its cost."""
-    await asyncio.sleep(0.1)
-    if not prompt:
-        raise HTTPException(502, "the model has failed")
-    return prompt.upper(), len(prompt)
-
-
-@app.post("/chat/{org}/{user}")
-async def chat(org: str, user: str, call: Annotated[str, Query(pattern="^[!-~]{1,128}$")], prompt: str) -> str:
-    """For your own backend, which gives each call a new id. Do not let customers choose it."""
-    today = datetime.now(UTC).date()
-    estimates: dict[str, LedgerEstimate] = {
-        f"credit:@{org}": {"by": -100, "min": 0},
-        f"quota:@{org}:{today:%Y-%m}": {"by": 100, "max": 5000},
-        f"quota:@{org}:{user}:{today:%Y-%m}": {"by": 100, "max": 500},
-    }
-    try:
-        async with client.reserve(estimates, key=call, release_in=10) as hold:
-            answer, cost = await ask_model(prompt)
-            hold.cost = cost
-            hold.also.append({"kind": "counter", "id": f"usage:{org}:{today}", "by": cost})
-    except Refused as refused:
-        raise HTTPException(402, f"{refused.details.get('id')}: {refused}") from refused
-    return answer
-'''
 
 
 def estimates(name: str) -> dict[str, LedgerEstimate]:
@@ -197,20 +156,6 @@ def test_typescript_does_the_same(url: str) -> None:
         assert client.ledger("credit:@acme").balance()["available"] == 963
 
 
-def test_the_atomic_service_charges_a_repeated_call_once(url: str) -> None:
-    calls = """
-async def main():
-    async with client:
-        await client.ledger("credit:@guide").add({"by": 100})
-        for _ in range(2):
-            assert await chat("guide", "ann", "1", date(2026, 12, 31), "hello") == "HELLO"
-asyncio.run(main())"""
-    subprocess.check_call([sys.executable, "-c", ATOMIC_SERVICE + calls], env=os.environ | {"HOLDFAST_URLS": url})
-    with Client(url) as client:
-        ids = ["credit:@guide", "quota:@guide:2026-12", "quota:@guide:ann:2026-12"]
-        assert [client.ledger(id).balance()["available"] for id in ids] == [95, 5, 5]
-
-
 @pytest.mark.holdfast(arguments=["--kinds", "counter,ledger", "--tagged-kinds", "ledger", "--shards", "2"])
 def test_the_move_to_tags_can_be_repeated(holdfast_node: LocalNode) -> None:
     with Client(holdfast_node.url) as client:
@@ -252,8 +197,8 @@ def test_the_service_loses_no_credit_when_it_is_killed(
 ) -> None:
     shell.environment["CALLS"] = str(40 * seconds)
     shell.require_faults(4 if len(faults) > 1 else 1)
-    (shell.folder / "service.py").write_text(SERVICE)
-    shutil.copy(Path(__file__).with_name("paying.py"), shell.folder)
+    for name in ("service.py", "paying.py"):
+        shutil.copy(Path(__file__).with_name(name), shell.folder)
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     report = shell.run(

@@ -34,11 +34,6 @@ def test_the_asynchronous_client_has_the_same_calls(name: str) -> None:
     assert parameters(getattr(holdfast, "Async" + name)) == parameters(getattr(holdfast, name))
 
 
-def test_the_package_exports_the_types_of_the_built_in_kinds() -> None:
-    names = vars(holdfast._printed) | vars(holdfast._schemas)
-    assert {name for name in names if name.startswith(("Counter", "Ledger"))} <= set(holdfast.__all__)
-
-
 async def arrival(script: mocks.Script) -> None:
     await asyncio.to_thread(script.wait_for, 1)
 

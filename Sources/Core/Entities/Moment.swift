@@ -68,7 +68,7 @@ extension Duration {
         return .seconds(isOverflow ? (count < 0 ? Int64.min : .max) : product)
     }
 
-    /// So that whoever waits for so many seconds is not early.
+    /// So that a caller who waits for so many seconds is not early.
     package var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
 
     /// Saturates.

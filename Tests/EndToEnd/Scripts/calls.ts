@@ -67,7 +67,9 @@ if ((await client.account("bob").erase({ key: "forget" })).receipt.index !== era
   throw new Error("erased twice");
 }
 show(erased.receipt.revision, await client.account("bob").balance());
-const rounded = await client.account.aggregate({ sum: "revision * 0 + 9007199254740993", prefix: "alice" }).catch((error) => error);
+const rounded = await client.account
+  .aggregate({ sum: "revision * 0 + 9007199254740993", prefix: "alice" })
+  .catch((error) => error);
 if (!(rounded instanceof RangeError)) throw new Error("a sum was rounded");
 for (const name of ["min", "max", "groupBy"]) {
   const found = await client.account

@@ -82,7 +82,8 @@ def charge_on_the_command_line(life: Life, dice: random.Random) -> None:
     run("ledger release", {"hold": "b"})
     figures = cluster.look("ledger balance", ledger.id).json
     statement = cluster.look("ledger statement", ledger.id).lines
-    lines = cluster.look("ledger list", "--prefix", ledger.id).lines + cluster.look("ledger history", ledger.id).lines[-1:]
+    lines = cluster.look("ledger list", "--prefix", ledger.id).lines
+    lines += cluster.look("ledger history", ledger.id).lines[-1:]
     balances = {line["balance"] for line in lines}
     life.judge.expect("ledgers", balances == {10 - cost}, f"{ledger} has paid {cost}, and is listed as {lines}")
     # Retention may have taken the events.

@@ -2307,7 +2307,7 @@ class Kind(Generic[_Entity, _State, _Event]):
     ) -> Iterator[Listed[_State]]:
         """Lists the entities with events, or `limit` of them.
 
-        `where` is an SQLite expression over id, revision and state, and `params` has the values of its parameters:
+        `where` is a condition on id, tag, revision and the state, and `params` has the values of its parameters:
         where="balance < :limit", params={"limit": 10}
         `order_by`, as "balance desc", needs a limit of at most 1,024.
         """
@@ -2323,7 +2323,7 @@ class Kind(Generic[_Entity, _State, _Event]):
         params: dict[str, Any] | None = None,
         **filters: Unpack[_Filters],
     ) -> Iterator[Listed[Any]]:
-        """As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression."""
+        """As `entities`, with a value in place of each state: members, as "title,free", or an expression."""
         choices = {"select": value, "order-by": order_by, "params": _params_json(params), **_known(filters, "select")}
         return self._cluster._items(_list_page(self._name, choices, limit))
 
@@ -2337,7 +2337,7 @@ class Kind(Generic[_Entity, _State, _Event]):
         params: dict[str, Any] | None = None,
         **filters: Unpack[_Filters],
     ) -> Aggregated:
-        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression.
+        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an expression.
 
         So does `group_by`, with which the result also has `groups`, in the order of their keys.
         """

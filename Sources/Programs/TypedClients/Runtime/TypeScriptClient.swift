@@ -2239,15 +2239,15 @@ export class Entity<State> {
 export interface Kind<Item, State, Event> {
   (id: string): Item;
   /**
-   * Lists the entities with events, or `limit` of them. `where` is an SQLite expression over id, revision and state,
+   * Lists the entities with events, or `limit` of them. `where` is a condition on id, tag, revision and the state,
    * and `params` has the values of its parameters: `{ where: "balance < :limit", params: { limit: 10 } }`
    */
   entities(options?: _ListOptions): AsyncIterableIterator<Listed<State>>;
-  /** As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression. */
+  /** As `entities`, with a value in place of each state: members, as "title,free", or an expression. */
   select<Result = unknown>(value: string, options?: _ListOptions): AsyncIterableIterator<Listed<Result>>;
   /**
    * Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an
-   * SQLite expression.
+   * expression.
    */
   aggregate(options?: _AggregateOptions): Promise<Aggregated>;
   /** The stored events up to now, after a position or from the oldest one on. */

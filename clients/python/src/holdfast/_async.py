@@ -1,5 +1,7 @@
 """The calls of the blocking client, for asyncio. A test compares their signatures."""
 
+# ruff: noqa: F403, F405 - mypy checks the names of the generated types.
+
 from __future__ import annotations
 
 import asyncio
@@ -46,41 +48,7 @@ from ._results import (
     _State,
     _Third,
 )
-from ._schemas import (
-    CounterAdd,
-    CounterEvent,
-    CounterIncrement,
-    CounterIncremented,
-    CounterSet,
-    CounterState,
-    LedgerAdd,
-    LedgerAdded,
-    LedgerAddReply,
-    LedgerAttempts,
-    LedgerAttemptsReply,
-    LedgerBalanceReply,
-    LedgerEvent,
-    LedgerEventExpired,
-    LedgerEventUndelivered,
-    LedgerExtended,
-    LedgerForgotten,
-    LedgerHolds,
-    LedgerHoldsReply,
-    LedgerRelease,
-    LedgerReleased,
-    LedgerReleaseReply,
-    LedgerReserve,
-    LedgerReserved,
-    LedgerReserveReply,
-    LedgerSettle,
-    LedgerSettled,
-    LedgerSettleReply,
-    LedgerState,
-    LedgerUndelivered,
-    LedgerUndeliveredReply,
-    LedgerWindowEnded,
-    LedgerWindowStarted,
-)
+from ._schemas import *
 
 _LedgerRecorded = (
     Recorded[Literal["added"], LedgerAdded]
@@ -179,12 +147,7 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         params: dict[str, Any] | None = None,
         **filters: Unpack[_Filters],
     ) -> AsyncIterator[Listed[_State]]:
-        """Lists the entities with events, or `limit` of them.
-
-        `where` is an SQLite expression over id, revision and state, and `params` has the values of its parameters:
-        where="balance < :limit", params={"limit": 10}
-        `order_by`, as "balance desc", needs a limit of at most 1,024.
-        """
+        """Lists the entities with events, or `limit` of them; see `Kind.entities`."""
         choices = {"order-by": order_by, "params": _params_json(params), **_known(filters, "entities")}
         return _items(self._cluster, _list_page(self._name, choices, limit))
 
@@ -197,7 +160,7 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         params: dict[str, Any] | None = None,
         **filters: Unpack[_Filters],
     ) -> AsyncIterator[Listed[Any]]:
-        """As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression."""
+        """As `entities`, with a value in place of each state: members, as "title,free", or an expression."""
         choices = {"select": value, "order-by": order_by, "params": _params_json(params), **_known(filters, "select")}
         return _items(self._cluster, _list_page(self._name, choices, limit))
 
@@ -211,10 +174,7 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         params: dict[str, Any] | None = None,
         **filters: Unpack[_Filters],
     ) -> Aggregated:
-        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression.
-
-        So does `group_by`, with which the result also has `groups`, in the order of their keys.
-        """
+        """Counts the entities with events; see `Kind.aggregate`."""
         values = {"sum": sum, "min": min, "max": max, "group-by": group_by, "params": _params_json(params)}
         search = _search({**values, **_known(filters, "aggregate")})
         aggregated: Aggregated = await self._cluster._read("GET", f"/v1/aggregates/{self._name}{search}", "count")
@@ -225,10 +185,7 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         return _items(self._cluster, _Feed(self._name, after, types).page())
 
     async def follow(self, *, after: str | None = None, types: Sequence[str] = ()) -> AsyncIterator[_Event]:
-        """The stored events and then new ones as they happen, without end. Reconnects if necessary.
-
-        `after="now"` skips the existing events.
-        """
+        """The stored events and then new ones as they happen, without end; see `Kind.follow`."""
         feed = _Feed(self._name, after, types)
         while True:
             async with contextlib.aclosing(await feed.open(self._cluster)) as chunks:
@@ -424,11 +381,7 @@ class AsyncClient(AsyncCluster):
     async def atomic(
         self, requests: Iterable[Prepared[Any]], *, key: str | None = None, wait: int | None = None
     ) -> tuple[Any, ...]:
-        """Applies all commands or none, or runs all queries at one instant. Returns their results, in order.
-
-        The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
-        single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
-        """
+        """Applies all commands or none, or runs all queries at one instant; see `Client.atomic`."""
         request = _AtomicRequest(self, requests, key)
         with _keeping_key(request.command) if request.command else contextlib.nullcontext():
             return tuple(await request.send(wait))
@@ -454,16 +407,7 @@ class AsyncClient(AsyncCluster):
         strict: bool = False,
         atomic: Literal[True] = True,
     ) -> AsyncIterator[AsyncLedgerReservation]:
-        """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
-
-        Several ledgers must share a tag. An exception releases the holds, and so does a block that sets no cost, which
-        then raises. If the process dies, the holds run out after `release_in` seconds, by default 300.
-        `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
-        `strict`: refuse to settle once the holds have run out, or above an estimate.
-        `wait`: the longest wait for the transfers in `also`, in seconds.
-        `atomic`: states what every reservation is.
-        A `Refused` names its ledger in `details["id"]`.
-        """
+        """Reserves on all these ledgers or on none, and settles at the end of the block; see `Client.reserve`."""
         async with await self.open_reservation(
             estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict, atomic=atomic
         ) as hold:

@@ -1,5 +1,7 @@
 """Written by clients/print from the output of `holdfast client`: do not edit it."""
 
+# ruff: noqa: F403, F405 - mypy checks the names of the generated types.
+
 from __future__ import annotations
 
 from collections.abc import Iterator
@@ -10,41 +12,7 @@ from ._entities import Entity, Kind
 from ._opening import _open_reservation, _reserve
 from ._requests import _Preparer
 from ._results import Erased, Prepared, Receipt, Recorded
-from ._schemas import (
-    CounterAdd,
-    CounterEvent,
-    CounterIncrement,
-    CounterIncremented,
-    CounterSet,
-    CounterState,
-    LedgerAdd,
-    LedgerAdded,
-    LedgerAddReply,
-    LedgerAttempts,
-    LedgerAttemptsReply,
-    LedgerBalanceReply,
-    LedgerEvent,
-    LedgerEventExpired,
-    LedgerEventUndelivered,
-    LedgerExtended,
-    LedgerForgotten,
-    LedgerHolds,
-    LedgerHoldsReply,
-    LedgerRelease,
-    LedgerReleased,
-    LedgerReleaseReply,
-    LedgerReserve,
-    LedgerReserved,
-    LedgerReserveReply,
-    LedgerSettle,
-    LedgerSettled,
-    LedgerSettleReply,
-    LedgerState,
-    LedgerUndelivered,
-    LedgerUndeliveredReply,
-    LedgerWindowEnded,
-    LedgerWindowStarted,
-)
+from ._schemas import *
 from ._transport import Cluster
 
 

@@ -1,7 +1,8 @@
-"""A paid service that reserves on three ledgers with one atomic request."""
+"""A paid service for crash tests. It reserves on three ledgers in any order, and adds each cost to a counter."""
 
 import asyncio
 import os
+import random
 from datetime import date
 from typing import Annotated
 
@@ -31,9 +32,10 @@ async def chat(
         f"quota:@{org}:{user}:{day:%Y-%m}": {"by": 100, "max": 500},
     }
     try:
-        async with client.reserve(estimates, key=call, release_in=10) as hold:
+        async with client.reserve(dict(random.sample([*estimates.items()], 3)), key=call, release_in=10) as hold:
             answer, cost = await ask_model(prompt)
             hold.cost = cost
+            hold.also.append({"kind": "counter", "id": f"usage:{org}:{day}", "by": cost})
     except Refused as refused:
         raise HTTPException(402, f"{refused.details.get('id')}: {refused}") from refused
     return answer
