@@ -124,7 +124,7 @@ def succeed(exchange: mocks.Exchange) -> None:
     fields = mocks.RECEIPT | {"reply": {"held": 1, "holds": []}, "payment": {"outcome": "unpaid"}}
     parts = exchange.seen.body if re.search("/v1/(batch|atomic)", exchange.path) else {}
     results = [fields | {"status": 200, "body": fields} for _ in parts.get("requests", parts.get("commands", []))]
-    pages = {"entities": [], "next": None, "events": [], "more": False, "position": "p"}
+    pages: dict[str, object] = {"entities": [], "next": None, "events": [], "more": False, "position": "p"}
     if parts:
         fields = fields | {"results": results}
     return exchange.send(200, fields | pages | {"state": {}, "revision": 1, "count": 1, "timers": []})
