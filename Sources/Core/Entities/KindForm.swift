@@ -15,9 +15,11 @@ package struct KindForm: Codable, Hashable, Sendable {
     /// A form must fit into a log entry. Further members count for the id alone.
     private static let membersMax = 1_024
 
-    package init(version: UInt32, members: [String: String]) {
+    /// - Parameter additions: as ``ExtendedEntity/addedPaths``.
+    package init(version: UInt32, members: [String: String], additions: [String] = []) {
         let sorted = members.sorted { $0.key < $1.key }
-        let text = sorted.map { "\($0.key):\($0.value)\n" }.joined()
+        let hashed = sorted.filter { member in !additions.contains { "\(member.key).".hasPrefix("\($0).") } }
+        let text = hashed.map { "\($0.key):\($0.value)\n" }.joined()
         self.version = version
         id = UInt32(truncatingIfNeeded: Checksum.xxh64(Array(text.utf8), seed: UInt64(version))) | 1 << 31
         self.members = Dictionary(sorted.prefix(Self.membersMax).map { ($0.key, $0.value) }) { $1 }
@@ -86,4 +88,13 @@ package struct KindForm: Codable, Hashable, Sendable {
             !path.indices.contains { path[$0] == "." && changed.contains(String(path[..<$0])) }
         }.sorted()
     }
+}
+
+/// A built-in kind that has gained events or optional fields since it was released.
+///
+/// No older history produces them, and only a finalized cluster writes them, so every stored state stays valid. They are
+/// left out of the form's ID, as an upgraded node would otherwise refuse to serve shards whose events are trimmed.
+package protocol ExtendedEntity: Entity {
+    /// Their paths in the form, such as `state.window`.
+    static var addedPaths: [String] { get }
 }

@@ -102,6 +102,10 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
     }
 }
 
+extension Ledger: ExtendedEntity {
+    package static let addedPaths = ["state.window", "event.windowStarted", "event.windowEnded"]
+}
+
 extension Ledger {
     /// These bound a state's size and a decision's time.
     public enum Limit {

@@ -17,7 +17,8 @@ extension KindForm {
                 Self.add([:], at: "state.\(name)", to: &members)
             }
         }
-        self.init(version: E.version, members: members)
+        let additions = (E.self as? any ExtendedEntity.Type)?.addedPaths ?? []
+        self.init(version: E.version, members: members, additions: additions)
     }
 
     private static func add(_ schema: JSONValue, at path: String, to members: inout [String: String]) {

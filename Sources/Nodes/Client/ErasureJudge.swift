@@ -68,7 +68,7 @@ struct ErasureJudge: Sendable {
         }
         // Code with another schema is another version, even if its author has not raised the number. A schema lacks
         // the fields of a decoder's unexplored branches, so only a field that this program's schema has is evidence.
-        if let field = missing.first(where: { form?.lacks("state.\($0)") == true && !own.lacks("state.\($0)") }) {
+        if let field = missing.first(where: { own.adds("state.\($0)", to: form) }) {
             throw mismatch("the code that serves “\(entity.id)” has no field “\(field)”")
         }
         return state
@@ -86,10 +86,12 @@ struct ErasureJudge: Sendable {
 private final class OwnForm<E: Entity>: Sendable {
     private let form = Mutex<KindForm?>(nil)
 
-    func lacks(_ path: String) -> Bool {
-        form.withLock { form in
+    /// Whether only this program has the field. A form with the same ID is the same code; see `ExtendedEntity`.
+    func adds(_ path: String, to other: KindForm?) -> Bool {
+        guard let other, other.lacks(path) else { return false }
+        return form.withLock { form in
             form = form ?? KindForm(E.self)
-            return form?.lacks(path) == true
+            return form?.lacks(path) == false && form?.id != other.id
         }
     }
 }
