@@ -158,6 +158,11 @@ import Testing
         #expect(throws: (any Error).self) { try PastOptions.parse(["--at", "2026-02-30"]) }
     }
 
+    @Test func `a parameter has one value`() throws {
+        #expect(try FilterOptions.parse(["--param", "a=1", "--param", "b=1"]).parameters.count == 2)
+        #expect(throws: (any Error).self) { try FilterOptions.parse(["--param", "a=1", "--param", "a=2"]) }
+    }
+
     @Test(arguments: [
         ("http://127.0.0.1:7480", "127.0.0.1:7400"), ("https://user:secret@db.example/v1", "db.example:7400"),
         ("a:7400,http://[::1]:7480/", "[::1]:7400"),

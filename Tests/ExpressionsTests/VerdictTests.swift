@@ -38,6 +38,25 @@ import Testing
         #expect(try verdict("group-by state->>'tag'") == #"gives: "red""#)
     }
 
+    private struct Lease: Entity {
+        static let kind = "lease"
+        static let commands: Commands<Self> = [:]
+        var until: Moment?
+        enum Event: Codable, Sendable { case taken }
+        mutating func apply(_ event: Event) {}
+    }
+
+    @Test func `a moment is not compared with seconds`() throws {
+        let schema = Schema.forExpressions(Lease.self)
+        func verdict(_ line: String) throws -> String {
+            try Question("where " + line, schema, [#"{"until":5}"#]).verdict()
+        }
+        for line in ["until < unixepoch('now')", "unixepoch('now') - 60 > until", "until - unixepoch('now') < 0"] {
+            #expect(try verdict(line).contains("Multiply the seconds"), "\(line)")
+        }
+        #expect(try verdict("until < unixepoch('now') * 1000") == "gives: a")
+    }
+
     @Test func `without a schema, fields can only be selected`() throws {
         func verdict(_ line: String) throws -> String { try Question(line, [:], [#"{"n":1}"#]).verdict() }
         #expect(try verdict("select n") == #"gives: {"n":1}"#)

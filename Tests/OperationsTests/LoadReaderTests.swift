@@ -239,6 +239,7 @@ extension CheckedFile {
         let other = text.replacing("alice Total", with: "Summe alice").replacing("bob Total", with: "Summe bob")
         #expect(message { try read(other) { $0.skipsTotals = true } }.contains("may be subtotals"))
         #expect(try read("id,by\nShell,5\nAcme Total,7\nTotal,12\n") { $0.skipsTotals = true }.count == 2)
+        #expect(try read("id,by\na,10\nb,5\nGrand total,15\n") { $0.skipsTotals = true }.count == 2)
     }
 
     @Test(arguments: [
@@ -250,6 +251,21 @@ extension CheckedFile {
         let options = FileLoad.Options.with { $0.keyColumns = ["day"] }
         let file = try CheckedFile(bytes: Array("day,id,by\n\(value),a,1\n".utf8), with: options)
         #expect(file.dates.columns["day"]?.aspects["form"] == [form])
+    }
+
+    @Test(arguments: [
+        ("10:00:00.500", "10:00:00.500000"), ("10:00:00", "10:00:00.000"), ("10:00:00Z", "10:00:00+00:00"),
+        ("09:00:00", "9:00:00"),
+    ])
+    func `two spellings of one time differ in an aspect`(first: String, second: String) throws {
+        func aspects(_ time: String) throws -> [String: Set<String>]? {
+            let options = FileLoad.Options.with { $0.keyColumns = ["at"] }
+            let text = "at,id,by\n2026-03-02 \(time),a,1\n"
+            return try CheckedFile(bytes: Array(text.utf8), with: options).dates.columns["at"]?.aspects
+        }
+        let (one, other) = (try #require(try aspects(first)), try #require(try aspects(second)))
+        #expect(Set(one.keys) == Set(other.keys) && one != other)
+        #expect(try aspects(first.replacing(":00:", with: ":31:")) == one)
     }
 
     @Test func `text that is not UTF-8 is refused only in columns that are used`() throws {
@@ -302,7 +318,7 @@ extension CheckedFile {
         #expect(try read("a,b,by\nx,y,2", columns: ["id=a", "ID=b"]) == [#"y  {"by":2}"#])
         #expect(message { try read(#"{"id":"a","by":1,"k":"1"}"#, columns: ["key=c"]) }.contains("no column “c”"))
         #expect(message { try read("", columns: ["by=id"]) }.contains("would both be read"))
-        #expect(message { try read("", "counter inc") }.contains("it has: increment"))
+        #expect(message { try read("", "counter inc") }.contains("it has: add"))
     }
 
     @Test func `a program without the kind guesses the types, and computes the same load id`() throws {

@@ -18,7 +18,11 @@ extension ExpressionChecker {
                     "“\(tree.text)” would drop its remainder. Divide by \(digits).0, and write round(…) for an integer")
             }
         }
-        return Operand(tree, isInteger ? .integer : .real, sql)
+        guard isInteger, operation == .add || operation == .subtract else {
+            return Operand(tree, isInteger ? .integer : .real, sql)
+        }
+        try left.requireUnit(of: right)
+        return Operand(tree, ValueType(unit: left.type.unit ?? right.type.unit), sql)
     }
 
     /// A cast gives a value's stored form without its own order. Only a number can change its type.
@@ -48,7 +52,7 @@ extension ExpressionChecker {
         case (.tag, 1) where arguments[0].text == "id": return Operand(tree, .tag, "tag")
         case (.date, 1...), (.datetime, 1...), (.unixepoch, _):
             let sql = "\(function.rawValue)(\(try time(arguments).joined(separator: ", ")))"
-            return Operand(tree, function == .unixepoch ? .integer : .computedDate, sql)
+            return Operand(tree, function == .unixepoch ? ValueType(unit: "seconds") : ValueType(.computedDate), sql)
         case (.extract, 1...2): return try located(arguments, tree)
         case (.size, 1), (.arrayLength, 1...2):
             return Operand(tree, .integer, try size(of: try located(arguments, arguments[0]), function))

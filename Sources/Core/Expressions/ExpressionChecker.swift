@@ -21,6 +21,13 @@ struct ExpressionChecker {
 
         init(_ tree: Tree, _ kind: ValueType.Kind, _ sql: String) { self.init(tree, ValueType(kind), sql) }
 
+        func requireUnit(of other: Operand) throws(ExpressionMistake) {
+            guard let mine = type.unit, let theirs = other.type.unit, mine != theirs else { return }
+            throw mistake(
+                " of \(mine), but “\(other.tree.text)” has \(theirs). Multiply the seconds, as in unixepoch('now') * 1000"
+            )
+        }
+
         func mistake(_ problem: String) -> ExpressionMistake {
             ExpressionMistake("“\(tree.text)” is \(type.kind.rawValue)\(problem)")
         }
@@ -281,6 +288,7 @@ struct ExpressionChecker {
         let typed = (computed.isEmpty ? operands : computed).filter { $0.type.kind != .null }
         var leader = typed.first ?? operands[0]
         for other in typed.dropFirst() {
+            try leader.requireUnit(of: other)
             guard let type = leader.type.merged(with: other.type) else {
                 throw leader.mistake(
                     ", but “\(other.tree.text)” is \(other.type.kind.rawValue). Both must have the same type")

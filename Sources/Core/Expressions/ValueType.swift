@@ -36,6 +36,9 @@ struct ValueType: Equatable {
 
     init(_ kind: Kind) { (self.kind, schema) = (kind, [:]) }
 
+    /// An integer that counts time in this unit, if it has one.
+    init(unit: String?) { (kind, schema) = (.integer, unit.map { ["$unit": .string($0)] } ?? [:]) }
+
     init(schema: JSONValue) {
         var schema = schema
         while let wrapped = schema["anyOf"]?[0] { schema = wrapped }
@@ -72,6 +75,9 @@ struct ValueType: Equatable {
     /// Whether it is a `UInt64`, of which SQLite rounds the upper half.
     var isUnsigned: Bool { kind == .integer && schema["minimum"] == 0 && schema["maximum"] == nil }
 
+    /// The unit of a `Moment` or of `unixepoch`.
+    var unit: String? { schema["$unit"]?.string }
+
     /// The type by which SQLite knows it; nil if that alone does not give its meaning.
     var storedType: ExpressionTree.StoredType? {
         switch kind {
@@ -87,7 +93,7 @@ struct ValueType: Equatable {
     func merged(with other: ValueType) -> ValueType? {
         guard kind != other.kind else {
             if isComposite || kind == .rawValue { return self == other ? self : nil }
-            return other.hasOwnOrder || other.isUnsigned ? other : self
+            return other.hasOwnOrder || other.isUnsigned || other.unit != nil ? other : self
         }
         let widenings: [(narrow: Kind, wide: Kind)] = [
             (.integer, .real), (.integer, .decimal), (.computedDate, .date), (.tag, .text),

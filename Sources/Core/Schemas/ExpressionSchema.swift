@@ -55,7 +55,11 @@ extension Derivation {
             recorder.findings(isDecoded: value != nil, written: value.flatMap { Self.stored($0) }?.object?.keys)
         }
         var schema = schemas.count == 1 ? schemas[0].object ?? [:] : ["oneOf": .array(schemas)]
-        if type is any Comparable.Type, type != Moment.self { schema["$comparable"] = true }
+        if type == Moment.self {
+            schema["$unit"] = "milliseconds"
+        } else if type is any Comparable.Type {
+            schema["$comparable"] = true
+        }
         let samples = cases.compactMap { $0.value }
         if let order = Self.ownOrder(of: type, samples: first.recorder.caseCount > 0 ? samples : []) {
             schema["$order"] = order

@@ -1,3 +1,4 @@
+import HoldfastNode
 import HoldfastPrimitives
 
 /// How a file spells the dates that its keys are made from. A spreadsheet that rewrites them changes the keys.
@@ -53,12 +54,23 @@ struct DateSpelling: Sendable {
         let numbers = parts.map { Int($0) ?? 0 }
         let isMonth = form.contains("MONTH") || (form.contains("YYYY") && numbers.contains { (1...12).contains($0) })
         guard parts.count == 3 ? isMonth || parts[2].count == 2 : parts.count == 2 && isMonth else { return nil }
+        var aspects: [String: String] = [:]
         if let gap = rest.first {
-            let clock = rest.dropFirst().prefix { $0.isNumber || $0 == ":" }.split(separator: ":")
+            let time = rest.dropFirst().prefix { $0.isNumber || $0 == ":" }
+            let clock = time.split(separator: ":")
             guard "T ".contains(gap), clock.count > 1 else { return nil }
             form += "\(gap)hh:mm" + (clock.count > 2 ? ":ss" : "")
+            if (0...9).contains(Int(clock[0]) ?? 10) {
+                aspects["zero hour"] = "\(clock[0].count == 1 ? "without" : "with") leading zeros in their hours"
+            }
+            // Exporters choose the precision for each file, and differ in how they write UTC.
+            let fraction = rest[time.endIndex...].prefix { $0.isNumber || $0 == "." || $0 == "," }
+            aspects["fraction"] = "with \(counted(fraction.count(where: \.isNumber), "decimal")) in their seconds"
+            let zone = rest[fraction.endIndex...].prefix(6).prefix { $0.isNumber || "Z+-:".contains($0) }
+            let pattern = String(zone.map { $0.isNumber ? "N" : $0 == "-" ? "+" : $0 })
+            aspects["zone"] = zone.isEmpty ? "without a zone" : "with a zone as \(pattern)"
         }
-        var aspects = ["form": "as \(form)"]
+        aspects["form"] = "as \(form)"
         for (position, part) in parts.enumerated() where (1...9).contains(numbers[position]) {
             aspects["zero \(position)"] = part.count == 1 ? "without leading zeros" : "with leading zeros"
         }

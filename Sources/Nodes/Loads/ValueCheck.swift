@@ -107,7 +107,9 @@ struct ValueCheck {
 
 extension LoadCell {
     private static let totalLabels = Set(
-        ["Total", "Totals", "Subtotal", "Grand Total", "Sum"].flatMap { [Array($0.utf8), Array($0.uppercased().utf8)] })
+        ["Total", "Totals", "Subtotal", "Grand Total", "Grand total", "Sum"].flatMap {
+            [Array($0.utf8), Array($0.uppercased().utf8)]
+        })
 
     /// Whether it labels its row as a total, as `Total` and `Total: Account` do. `Total:2026` is an id.
     var isTotalLabel: Bool {

@@ -305,6 +305,13 @@ struct FilterOptions: ParsableArguments {
         transform: ExpressionArgument.init)
     var parameters: [ExpressionArgument] = []
 
+    func validate() throws {
+        let repeated = Dictionary(grouping: parameters, by: \.name).filter { $1.count > 1 }.keys.min()
+        guard let repeated else { return }
+        throw ValidationError(
+            "--param gives “\(repeated)” twice. For a list, write one array, as in 'ids:=[\"a\",\"b\"]'.")
+    }
+
     /// The options that are given.
     var query: ListQuery {
         [.prefix: prefix, .tag: tag, .condition: condition, .parameters: ExpressionArgument.object(of: parameters)]

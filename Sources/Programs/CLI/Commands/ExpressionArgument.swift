@@ -4,7 +4,7 @@ import HoldfastJSON
 
 /// A value of `--param`. Its type follows from `=` or `:=`, so that a string such as `007` or `null` stays a string.
 struct ExpressionArgument {
-    private let name: String
+    let name: String
     private let json: [UInt8]
 
     init(_ argument: String) throws {
@@ -20,9 +20,9 @@ struct ExpressionArgument {
         }
     }
 
-    /// The JSON object for `params`; nil without arguments. As with other options, the last value of a name counts.
+    /// The JSON object for `params`; nil without arguments.
     static func object(of arguments: [ExpressionArgument]) -> String? {
-        let values = Dictionary(arguments.map { ($0.name, String(decoding: $0.json, as: UTF8.self)) }) { $1 }
+        let values = arguments.map { ($0.name, String(decoding: $0.json, as: UTF8.self)) }
         return values.isEmpty ? nil : "{\(values.map { "\"\($0)\":\($1)" }.sorted().joined(separator: ","))}"
     }
 }
