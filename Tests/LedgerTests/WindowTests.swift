@@ -156,6 +156,21 @@ import Testing
         #expect(throws: EntityFlaw.self) { try EntityTester<Ledger>().send(command) }
     }
 
+    @Test func `a refusal that only holds cause ends with the first of them`() throws {
+        var ledger = LedgerRunner()
+        try ledger.send(Ledger.Add(by: 50, max: 100, per: .month))
+        for (hold, seconds) in [("expired", Int64(1)), ("first", 300), ("second", 400)] {
+            try ledger.send(Ledger.Reserve(hold: hold, by: 15, max: 100, per: .month, releaseIn: seconds))
+        }
+        ledger.now += .seconds(2)
+        for (amount, seconds) in [(Int64(50), Int64(300)), (51, 31 * 86_400)] {
+            let refusal = #expect(throws: Ledger.Refusal.self) {
+                try ledger.send(Ledger.Add(by: amount, max: 100, per: .month))
+            }
+            #expect(refusal?.expiresAt == Moment(milliseconds: seconds * 1_000))
+        }
+    }
+
     @Test func `a window needs the finalized format`() throws {
         var context = Context(id: "calls")
         context.isFinalized = false

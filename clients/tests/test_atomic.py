@@ -107,6 +107,8 @@ def test_javascript_sends_large_integers_exactly_and_rejects_two_kinds(url: str)
     javascript(program, url)
     with Client(url) as own:
         assert own.counter("a:@large").balance() == 2**60 + 1
+        # Other tests follow this node's feed in JavaScript.
+        own.counter("a:@large").erase()
 
 
 def test_the_same_prepared_commands_take_effect_once(url: str) -> None:

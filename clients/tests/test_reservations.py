@@ -270,7 +270,7 @@ def test_settlements_without_a_response_are_bounded_and_stay_with_their_process(
             held.cost = 1
         with pytest.raises(NotCommitted, match="earlier settlements"), own.reserve({"b": {"by": -1}}):
             pytest.fail("the block has run")
-        with pytest.raises(OutcomeUnknown, match=f"{held.name} on a"):
+        with pytest.raises(OutcomeUnknown, match=f'"a": {{"hold": "{held.name}".*"by": -1'):
             own.close()
         with monkeypatch.context() as child:
             child.setattr(os, "getpid", lambda: 0)

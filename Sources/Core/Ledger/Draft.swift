@@ -262,6 +262,13 @@ struct Draft {
         let figures = figures
         return Ledger.Refusal(
             reason: reason, balance: figures.balance, held: figures.held, available: figures.available, by: by,
-            min: min, max: max, hold: hold, estimate: estimate, expiresAt: max == nil ? nil : windowEnd)
+            min: min, max: max, hold: hold, estimate: estimate,
+            expiresAt: max.flatMap { nextChance(for: by ?? 0, within: $0) })
+    }
+
+    /// When a window may have room for an amount. If only holds are in the way, that is no later than their first end.
+    private func nextChance(for amount: Int64, within max: Int64) -> Moment? {
+        guard let windowEnd, Int128(balance) + Int128(amount) <= max else { return windowEnd }
+        return Swift.min(windowEnd, ledger.holds.end(at: ledger.holds.count - openCount) ?? windowEnd)
     }
 }

@@ -90,8 +90,9 @@ extension Ledger {
         public let hold: String?
         /// That hold's amount.
         public let estimate: Int64?
-        /// When the window ends, if the amount would cross `max`. No other refusal passes with time.
-        public var expiresAt: Moment? { didSet { if max == nil { expiresAt = nil } } }
+        /// When to try again, if the amount would cross the `max` of a window: at its end, or earlier if only holds are
+        /// in the way. Setting it has no effect, because the shard's timer knows only the first of these.
+        public var expiresAt: Moment? { didSet { expiresAt = oldValue } }
 
         public var description: String { "\(cause). The balance stays \(balance), with \(held) held" }
 

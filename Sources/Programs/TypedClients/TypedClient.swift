@@ -130,8 +130,9 @@ package struct TypedClient {
         "OutcomeUnknown",
         "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot", "TypeError", "Undelivered",
         // In TypeScript.
-        "AbortController", "Array", "AsyncIterableIterator", "Date", "Error", "Infinity", "JSON", "Math", "NaN",
-        "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder",
+        "AbortController", "Array", "AsyncIterableIterator", "Boolean", "Date", "Error", "Infinity", "JSON", "Math",
+        "NaN",
+        "Number", "Object", "Omit", "Pick", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder",
         "TextEncoder", "URL", "Uint8Array",
         // In Python.
         "Any", "BlockingIOError", "Callable", "Exception", "False", "Generic", "IndexError", "Iterator", "Literal",

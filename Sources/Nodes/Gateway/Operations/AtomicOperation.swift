@@ -214,7 +214,7 @@ private struct AtomicOperation: Sendable {
 
     private func error(for refusal: Refused, at position: Int, isReplayed: Bool) -> GatewayError {
         let part = request.parts[position]
-        let advice = kind.retryAdvice(after: refusal, to: part.message.name, hasKey: key != nil)
+        let advice = kind.retryAdvice(after: refusal, to: part.message.name, key: key == nil ? nil : http.id)
         var error = GatewayError.refused(request.message(of: refusal, at: position) + advice, json: refusal.json)
         error.command = (part.id, position)
         if isReplayed { error.fields[.idempotentReplayed] = "true" }

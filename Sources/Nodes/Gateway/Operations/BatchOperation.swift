@@ -342,7 +342,7 @@ struct Batch {
             let hasKey = item.key != nil
             let kind = http.responder.kinds.routedNames(of: item.subject.kind)
             return Answer(
-                toCommand: kind.advising(response, to: item.name, hasKey: hasKey), kind: item.subject.kind,
+                toCommand: kind.advising(response, to: item.name, key: item.key), kind: item.subject.kind,
                 hasKey: hasKey, id: item.key ?? http.id, unfinished: unfinished)
         }
         do {

@@ -155,7 +155,7 @@ extension APIRequest {
         -> AnswerStep
     {
         if case .refused(let refused) = response, let end = kind.expiry(of: refused, to: target.name) {
-            let advised = kind.advising(response, to: target.name, hasKey: hasKey)
+            let advised = kind.advising(response, to: target.name, key: hasKey ? id : nil)
             return refuse(
                 with: answer(to: advised, hasKey: hasKey, payment: payment), until: end, for: target.id, of: target.kind
             )
@@ -210,15 +210,16 @@ extension KindNames.Names {
     }
 
     /// A sentence to append to a refusal that invites a retry, but would be replayed under its key; otherwise empty.
-    func retryAdvice(after refused: Refused, to command: String, hasKey: Bool) -> String {
-        guard hasKey, expiry(of: refused, to: command) != nil else { return "" }
+    /// A generated key gets none, because the client's next call has a new one anyway.
+    func retryAdvice(after refused: Refused, to command: String, key: String?) -> String {
+        guard key?.hasPrefix(GeneratedKey.mark) == false, expiry(of: refused, to: command) != nil else { return "" }
         return ". This refusal is stored under the idempotency key, so a retry after the wait needs a new key"
     }
 
     /// The response with that sentence.
-    func advising(_ response: Response, to command: String, hasKey: Bool) -> Response {
+    func advising(_ response: Response, to command: String, key: String?) -> Response {
         guard case .refused(var refused) = response else { return response }
-        refused.message += retryAdvice(after: refused, to: command, hasKey: hasKey)
+        refused.message += retryAdvice(after: refused, to: command, key: key)
         return .refused(refused)
     }
 }

@@ -495,12 +495,12 @@ class LedgerReservation:
         """`seconds`: the time for its attempts, apart from the wait for transfers."""
         is_pending = self._state == "settled" and isinstance(self._failure, OutcomeUnknown)
         unanswered = await self._send_settlement(caller, seconds) if is_pending or self._state == "settling" else None
-        description = f"{self._key or self.name} on {', '.join(self._estimates)}, as {self._id}"
+        description = f"{self._key or self._id}: {json.dumps(self._settlement)}"
         if unanswered and self._state == "settling":
             details = unanswered.details | {"message": f"{_RESENT}: {unanswered}"}
             if time.time() < self._late_at:
                 if description not in caller._resender.steps:
-                    self._warn(details["message"])
+                    self._warn(f"{details['message']}. It is {description}")
                     caller._resender.add(description, self._resend)
                 return OutcomeUnknown(unanswered.status, details, self._key or "")
             details["message"] = f"the settlement has had no response, and is now too late; {_MAY_BE_CHARGED}"

@@ -548,12 +548,12 @@ export class LedgerReservation {
     const { resender } = this._caller;
     const isDue = this._state === "settling" || (this._state === "settled" && this._failure instanceof OutcomeUnknown);
     const unanswered = isDue && this._settlement && (await this._sendSettlement(this._settlement, milliseconds));
-    const description = `${this._options.key ?? this.name} on ${this._ids.join(", ")}, as ${this._id}`;
+    const description = `${this._options.key ?? this._id} on ${this._ids.join(", ")}: ${this._settlement?.body}`;
     if (unanswered && this._state === "settling") {
       if (now() < this._lateAt) {
         const error = this._unknown(unanswered, `${resent}: ${unanswered.message}`);
         if (!resender.steps.has(description)) {
-          this._warn(error);
+          this._warn(`${error.message}. It is ${description}`);
           resender.add(description, (milliseconds) => this._settle(milliseconds));
         }
         throw error;
