@@ -131,11 +131,12 @@ extension EndToEnd {
                 _ = try await command(["cluster", "backup", "--to", backup], stage, at: nodes[0])
                 _ = try await command(["journal", "export", "--from", backup, "--to", export], stage)
                 var copies = [
-                    ("restored", ["restore", "--from", backup]), ("imported", ["import", "--from", export]),
+                    ("restored", ["restore", "--from", backup, "--erasures", "none"]),
+                    ("imported", ["import", "--from", export]),
                 ]
                 if draw.nodes == 1 {
                     _ = try await command(["journal", "backup", "--to", file, "--data", nodes[0].launch.data], stage)
-                    copies.append(("restored-file", ["restore", "--from", file]))
+                    copies.append(("restored-file", ["restore", "--from", file, "--erasures", "none"]))
                 }
                 for source in [backup, file] where FileManager.default.fileExists(atPath: source) {
                     _ = try await command(["journal", "verify", "--from", source], stage)

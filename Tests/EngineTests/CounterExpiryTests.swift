@@ -157,21 +157,14 @@ import Testing
         #expect(try balance(cluster) == "0")
     }
 
-    @Test func `a refusal says if no window is running, and its advice opens the limit`() throws {
+    @Test func `a refusal starts a window only if it asks for one`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
-        func warns(_ command: Counter.Add) throws -> Bool? {
-            let token = cluster.ask(try request(command), at: try owner(in: cluster).node)
-            try cluster.deliver()
-            guard case .refused(let refusal)? = cluster.responses[token] else { return nil }
-            return refusal.message.contains("No expiry is pending")
-        }
         _ = try send(request(Counter.SetBalance(to: 3)), to: cluster)
-        #expect(try warns(add) == true)
-        #expect(try warns(Counter.Add(by: 1, max: 3)) == false)
-        _ = try send(request(Counter.Add(by: 0, expiresIn: 1)), to: cluster)
-        #expect(try warns(add) == false)
-        try cluster.pass(.seconds(2))
-        #expect(try send(request(add), to: cluster) == ["1"])
+        for (command, expected) in [(Counter.Add(by: 1, max: 3), "3"), (add, "0")] {
+            _ = try send(request(command), to: cluster)
+            try cluster.pass(.seconds(11))
+            #expect(try balance(cluster) == expected)
+        }
     }
 
     /// An application's own window, with two timers of which one repeats.

@@ -32,8 +32,8 @@ import Testing
             func post(_ name: String, _ body: String, _ headers: [String] = []) async throws -> HTTPAnswer {
                 try await .to("POST", "\(Self.path)/\(name)", headers, body: body, at: address)
             }
-            for _ in 1...2 {
-                #expect(try await post("increment", #"{"by":1}"#, ["Idempotency-Key: k"]).json["reply"] == 1)
+            for name in ["increment", "add", "increment"] {
+                #expect(try await post(name, #"{"by":1}"#, ["Idempotency-Key: k"]).json["reply"] == 1)
             }
             #expect(try await post("increment", #"{"by":1,"max":1}"#).status == 422)
             #expect(try await post("increment", #"{"by":1,"max":2}"#).json["reply"] == 2)

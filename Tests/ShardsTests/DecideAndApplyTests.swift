@@ -114,7 +114,7 @@ struct DecideAndApplyTests {
         #expect(try leader.replica.ask("n", "lines").json == #"["x","y"]"#)
     }
 
-    @Test func `a member that nobody knows is refused, unless the author has it ignored`() throws {
+    @Test func `a member that nobody knows is refused`() throws {
         var leader = try Leader(KindRuntime(Notes.self))
         #expect(try leader.send(.note("n", "write", #"{"line":"x","to":2}"#)).code == .unknownMember)
         #expect(leader.log.last == LogIndex(1))
@@ -122,7 +122,24 @@ struct DecideAndApplyTests {
         var counters = try Leader()
         let command = CommandRequest(
             entity: [0x61], name: "increment", payload: Array(#"{"by":1,"to":2}"#.utf8), request: nil, attempt: .first)
-        #expect(try counters.run(command)?.outcome.text == "1")
+        #expect(try counters.send(command).code == .unknownMember)
+    }
+
+    private struct Lenient: Entity {
+        static let kind = "lenient"
+        static let commands: Commands<Self> = ["touch": Touch.self]
+        enum Event: Codable, Sendable { case touched }
+        mutating func apply(_ event: Event) {}
+
+        struct Touch: Command {
+            static let ignoresUnknownMembers = true
+            func decide(_: Lenient) -> Decision<Event, Int> { Decision(.touched, reply: 1) }
+        }
+    }
+
+    @Test func `an application's command can ignore unknown members`() throws {
+        var leader = try Leader(KindRuntime(Lenient.self))
+        #expect(try leader.run(.note("n", "touch", #"{"to":2}"#))?.outcome.text == "1")
     }
 
     /// The sender's program may be newer than the receiver's. The message is repeated until the receiver is upgraded.

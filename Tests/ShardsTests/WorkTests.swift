@@ -87,7 +87,7 @@ import Testing
         _ = try leader.run(Self.command("pay", #"{"cents":5}"#))
         let item = try #require(leader.replica.machine.takeWork(at: .zero, wall: .zero).first)
         guard case .tell(let message) = item.order else { throw Unexpected("\(item)") }
-        #expect(message.kind == "counter" && message.id == "bob" && message.command == "increment")
+        #expect(message.kind == "counter" && message.id == "bob" && message.command == "add")
         #expect(leader.replica.machine.takeWork(at: .zero, wall: .zero).isEmpty, "it is under way")
         // The receiver refused. One entry completes the message and contains the resulting events.
         _ = try leader.run(Self.command("back", #"{"cents":5}"#, work: item.id))

@@ -3,13 +3,21 @@ import json
 import pickle
 import sys
 import time
-from typing import assert_type
+from typing import Any, assert_type
 
-from bank import Client, HoldfastError, Receipt, Refused
+from bank import Client, HoldfastError, IncompleteBatch, Prepared, Receipt, Refused
 
 
 def show(*values: object) -> None:
     print(json.dumps(values, separators=(",", ":")))
+
+
+def incomplete(client: Client, requests: list[Prepared[Any]]) -> list[Any]:
+    try:
+        client.batch(requests)
+    except IncompleteBatch as error:
+        return error.results
+    raise AssertionError("the batch has returned")
 
 
 with Client(sys.argv[1]) as client:
@@ -28,13 +36,14 @@ with Client(sys.argv[1]) as client:
     show(sent.unfinished is None, client.account("bob").balance(), paid.unfinished is None, paid.revision)
     show(alice.state(at=then).state["balance"], [event["type"] for event in alice.events(after=1)])
 
-    mixed = client.batch(
+    mixed = incomplete(
+        client,
         [
             alice.prepare.deposit({"cents": 500}, key="once"),
             alice.prepare.withdraw({"cents": 999}),
             alice.prepare.deposit({"cents": 1}, if_revision=1),
             alice.prepare.deposit({"cents": 1}, if_revision=3),
-        ]
+        ],
     )
     show(*([each.reply, each.replayed] if isinstance(each, Receipt) else type(each).__name__ for each in mixed))
     show(client.batch(client.account(id).prepare.balance() for id in ("alice", "bob", "nobody")), client.batch([]))
@@ -43,7 +52,8 @@ with Client(sys.argv[1]) as client:
     show([each.reply for each in many if isinstance(each, Receipt)] == list(range(1, 1101)))
     client.batch(client.account("long").prepare.deposit({"cents": 1}) for _ in range(1100))
     show([event["revision"] for event in client.account("long").events()] == list(range(1, 1101)))
-    large = client.batch(alice.prepare.transfer({"cents": 1, "to": "x" * size}) for size in (600_000, 600_000, 1 << 20))
+    sizes = (600_000, 600_000, 1 << 20)
+    large = incomplete(client, [alice.prepare.transfer({"cents": 1, "to": "x" * size}) for size in sizes])
     show(*(each.status for each in large if isinstance(each, HoldfastError)))
 
     totals = client.account.aggregate(sum="balance", min="balance", max="balance", prefix="n")

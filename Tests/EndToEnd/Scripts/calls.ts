@@ -1,4 +1,4 @@
-import { Client, HoldfastError, Refused } from "./bank.js";
+import { Client, HoldfastError, type IncompleteBatch, type Prepared, type Receipt, Refused } from "./bank.js";
 
 declare const process: { argv: string[] };
 const show = (...values: unknown[]) => console.log(JSON.stringify(values));
@@ -11,6 +11,11 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 }
 
 const client = new Client(process.argv[2]);
+const incomplete = (requests: Prepared<unknown>[]) =>
+  client.batch(requests).then(
+    () => [],
+    (error: IncompleteBatch) => error.results as (Receipt<number> | HoldfastError)[],
+  );
 const alice = client.account("alice");
 const first = await alice.deposit({ cents: 500 }, { key: "once" });
 const again = await alice.deposit({ cents: 500 }, { key: "once" });
@@ -29,7 +34,7 @@ show(
   (await all(alice.events({ after: 1 }))).map((event) => event.type),
 );
 
-const mixed = await client.batch([
+const mixed = await incomplete([
   alice.prepare.deposit({ cents: 500 }, { key: "once" }),
   alice.prepare.withdraw({ cents: 999 }),
   alice.prepare.deposit({ cents: 1 }, { ifRevision: 1 }),
@@ -45,7 +50,7 @@ const many = await client.batch(numbers.map((cents) => client.account(`n${cents}
 show(`${many.map((each) => (each instanceof HoldfastError ? each : each.reply))}` === `${numbers}`);
 await client.batch(numbers.map(() => client.account("long").prepare.deposit({ cents: 1 })));
 show(`${(await all(client.account("long").events())).map((event) => event.revision)}` === `${numbers}`);
-const large = await client.batch(
+const large = await incomplete(
   [600_000, 600_000, 1 << 20].map((size) => alice.prepare.transfer({ cents: 1, to: "x".repeat(size) })),
 );
 show(...large.map((each) => each instanceof HoldfastError && each.status));
@@ -70,12 +75,12 @@ show(erased.receipt.revision, await client.account("bob").balance());
 const rounded = await client.account
   .aggregate({ sum: "revision * 0 + 9007199254740993", prefix: "alice" })
   .catch((error) => error);
-if (!(rounded instanceof RangeError)) throw new Error("a sum was rounded");
+if (rounded.code !== "inexact-integer") throw new Error("a sum was rounded");
 for (const name of ["min", "max", "groupBy"]) {
   const found = await client.account
     .aggregate({ [name]: "9007199254740992 + revision", prefix: "alice" })
     .catch((error) => error);
-  if (!(found instanceof RangeError)) throw new Error(`${name} was rounded`);
+  if (found.code !== "inexact-integer") throw new Error(`${name} was rounded`);
 }
 
 function expectEqual<Value>(found: Value, expected: Value): void {

@@ -1,7 +1,7 @@
 import os
 import sys
 
-from bank import Client, HoldfastError
+from bank import Client, HoldfastError, IncompleteBatch
 
 
 def client(*names, **options):
@@ -15,7 +15,10 @@ for _ in range(60):
 
 def send(client, *ids):
     requests = [client.account(id).prepare.deposit({"cents": 1}) for id in ids]
-    results = client.batch(requests)
+    try:
+        results = client.batch(requests)
+    except IncompleteBatch as error:
+        results = error.results
     assert all(
         getattr(result, "key", request.key) == request.key for request, result in zip(requests, results, strict=True)
     )

@@ -1,4 +1,4 @@
-import { Client, HoldfastError, OutcomeUnknown } from "./bank.js";
+import { Client, HoldfastError, type IncompleteBatch, OutcomeUnknown, type Receipt } from "./bank.js";
 
 declare const process: { argv: string[] };
 const client = (names: string[], timeoutMilliseconds?: number) =>
@@ -11,7 +11,9 @@ for (let call = 0; call < 60; call++) await spread.account("alice").balance();
 
 async function send(client: Client, ...ids: string[]) {
   const requests = ids.map((id) => client.account(id).prepare.deposit({ cents: 1 }));
-  const results = await client.batch(requests);
+  const results = await client
+    .batch(requests)
+    .catch((error: IncompleteBatch) => error.results as (Receipt<number> | HoldfastError)[]);
   if (results.some((each, place) => each instanceof OutcomeUnknown && each.key !== requests[place].key)) {
     throw new Error("another key");
   }

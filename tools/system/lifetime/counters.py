@@ -40,6 +40,11 @@ def _in_order(model: Model, counter: Entity) -> list[tuple[int, Command]] | None
     return sorted(answered, key=lambda each: each[0]) if len(answered) == len(history) else None
 
 
+def _end(command: Command) -> float:
+    """The earliest end of a window that this command starts."""
+    return command.sent + float(command.body.get("expiresIn", math.inf)) - CLOCK_SLACK_SECONDS
+
+
 def _broken_chain(model: Model, counter: Entity, row: Any) -> str | None:
     commands = _in_order(model, counter)
     if commands is None:
@@ -48,8 +53,9 @@ def _broken_chain(model: Model, counter: Entity, row: Any) -> str | None:
         return f"{counter} has had no command, and is {row}" if row and row["state"]["balance"] else None
     # The revision of an erasure in a restored copy is not known.
     revision, balance = commands[0][0] - 1 if model.last_erasure(counter) else 0, 0
-    # The earliest time at which it may expire.
-    due = math.inf
+    refusals = [each for each in model.commands[counter] if each.outcome is Outcome.REFUSED and "max" in each.reply]
+    # The earliest time at which it may expire, and when the previous command was sent.
+    due, previous = min(map(_end, refusals), default=math.inf), -math.inf
 
     def follows(next_revision: int, next_balance: int, by_time: float) -> bool:
         has_expired = balance != 0 and (next_revision, next_balance) == (revision + 1, 0)
@@ -61,8 +67,10 @@ def _broken_chain(model: Model, counter: Entity, row: Any) -> str | None:
                 f"{counter} had {balance} at revision {revision}; {command} found {command.balances[0]} at {after - 1}"
             )
         if command.name == "set" or after - 1 > revision:
-            due = math.inf
-        due = min(due, command.sent + command.body.get("expiresIn", math.inf) - CLOCK_SLACK_SECONDS)
+            # A refusal can have started the next window.
+            since = command.sent if command.name == "set" else previous
+            due = min((_end(each) for each in refusals if each.answered >= since), default=math.inf)
+        due, previous = min(due, _end(command)), command.sent
         revision, balance = after, command.balances[1]
     if not row or not follows(row["revision"], row["state"]["balance"], time.monotonic()):
         return f"{counter} had {balance} at revision {revision}, and is {row}"

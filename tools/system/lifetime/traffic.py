@@ -141,7 +141,9 @@ def _counter_command(dice: random.Random, counter: Entity) -> tuple[str, dict[st
     body = {"by": dice.randint(-10, 10)}
     if counter in METERS and dice.random() < 0.3:
         return "increment", body
-    body |= {name: limit for name, limit in (("min", -10), ("max", 10)) if dice.random() < 0.7}
+    limits = {name: limit for name, limit in (("min", -10), ("max", 10)) if dice.random() < 0.7}
+    # A single limit that cannot apply is an error.
+    body |= limits if ("max" if body["by"] > 0 else "min") in limits else {}
     return "add", body | ({} if counter in METERS else {"expiresIn": dice.randint(1, 2)})
 
 

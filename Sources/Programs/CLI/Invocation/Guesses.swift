@@ -23,9 +23,6 @@ enum Guesses {
         (["counter"], ["top"], "counter list --order-by 'balance desc' --limit 10"),
         (["counter"], ["balance"], "counter get ID"),
         (["counter"], ["events", "log"], "counter history ID"),
-        (["ledger"], ["get"], "ledger balance ID"),
-        (["ledger"], ["list"], "entity list ledger"),
-        (["ledger"], ["history"], "ledger statement ID"),
         ([""], ["serve", "server", "start", "run"], "node --data DIRECTORY --http 127.0.0.1:7480"),
         ([""], ["ping", "info"], "cluster status"),
         (
