@@ -75,7 +75,16 @@ import Testing
                 ]
             }
             let expected = (0..<250).flatMap { round in [1, 2, 2, 3].map { "\(3 * round + $0)" } }
-            #expect(try await outcomes(results(items.map { item("a", $0) }, at: address)) == expected)
+            // It takes 500 commits. Those that do not fit the batch's time are not run, and a client sends them again.
+            var found: [String] = []
+            while found.count < items.count {
+                let rest = items.dropFirst(found.count).map { item("a", $0) }
+                let part = try await outcomes(results(rest, at: address))
+                let final = part.prefix { $0 != "503 unavailable" }
+                try #require(!final.isEmpty && part.dropFirst(final.count).allSatisfy { $0 == "503 unavailable" })
+                found += final
+            }
+            #expect(found == expected)
         }
     }
 
