@@ -128,6 +128,7 @@ extension CheckedFile {
             "line 3, column 2 (by): “1,5” is not a whole number, and nothing is rounded; --decimals by=2"
         ),
         ("id,by\na,1,5", "line 2, column 3: “5” is beyond the header's 2 columns"),
+        ("id,by\na,50¢", "“50¢” is not"),
         ("id,by\na,1.5", "“1.5” is not a whole number"), ("id,by\na,1.23457E+11", "a spreadsheet has rounded"),
         ("id,by\na,9223372036854775808", "column 2 (by): 9223372036854775808 does not fit"),
         ("id,by\na", "column 2 (by): it is empty"), ("id,by\n,1", "column 1 (id): it is empty"),
@@ -266,6 +267,11 @@ extension CheckedFile {
         let (one, other) = (try #require(try aspects(first)), try #require(try aspects(second)))
         #expect(Set(one.keys) == Set(other.keys) && one != other)
         #expect(try aspects(first.replacing(":00:", with: ":31:")) == one)
+    }
+
+    @Test func `a file that grows must end with a whole line`() throws {
+        #expect(message { try read("id,by\na,1\na,12") { $0.hasGrown = true } }.contains("may be half written"))
+        #expect(try read("id,by\na,1\na,123\n") { $0.hasGrown = true }.count == 2)
     }
 
     @Test func `text that is not UTF-8 is refused only in columns that are used`() throws {

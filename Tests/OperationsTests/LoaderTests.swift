@@ -147,8 +147,8 @@ extension FileLoad.Options {
 
     /// Adds 1, 2, 3 and so on to the counter `a`.
     private func file(_ amounts: some Sequence<Int>, isKeyed: Bool = false) -> String {
-        ([isKeyed ? "id,by,key" : "id,by"] + amounts.map { "a,\($0)" + (isKeyed ? ",k\($0)" : "") }).joined(
-            separator: "\n")
+        ([isKeyed ? "id,by,key" : "id,by"] + amounts.map { "a,\($0)" + (isKeyed ? ",k\($0)" : "") }).map { $0 + "\n" }
+            .joined()
     }
 
     @Test func `a finished load is not applied again after its keys are forgotten, unless it has a new label`()

@@ -390,15 +390,18 @@ struct LoadReader {
 
     /// Some programs omit the last line end, and some the empty cells at the end of a row.
     private mutating func checkEnd(after width: Int, number: Int) {
-        // With `--grown`, the unused cells tell which file this is.
-        let hasGrown = target.options.hasGrown
-        guard header.dropFirst(width).contains(where: { $0.role.isUsed || $0.keyName != nil || hasGrown }) else {
-            return findings.note("Line \(number) has no line end, and is taken to be complete.")
+        if header.dropFirst(width).contains(where: { $0.role.isUsed || $0.keyName != nil }) {
+            findings.doubt(
+                line: number,
+                "the file ends after \(width) of the header's \(counted(header.count, "column")), so it may be cut off",
+                asWritten: "takes the others as empty", otherwise: "add --skip-line last")
+        } else if target.options.hasGrown {
+            findings.doubt(
+                line: number, "it has no line end in a file that grows, so it may be half written",
+                asWritten: "takes it as complete", otherwise: "add --skip-line last")
+        } else {
+            findings.note("Line \(number) has no line end, and is taken to be complete.")
         }
-        findings.doubt(
-            line: number,
-            "the file ends after \(width) of the header's \(counted(header.count, "column")), so it may be cut off",
-            asWritten: "takes the others as empty", otherwise: "add --skip-line last")
     }
 
     /// A delimiter within a value moves the later cells to the right. If the last one is empty, only their number shows it.

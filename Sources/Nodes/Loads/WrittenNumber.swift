@@ -47,6 +47,8 @@ struct WrittenNumber: Hashable {
         var frame = frame.filter { $0.properties.generalCategory != .spaceSeparator }
         if let symbol = frame.firstIndex(where: { $0.properties.generalCategory == .currencySymbol }) {
             currency = frame.remove(at: symbol)
+            // `--decimals` would scale cents as if they were dollars.
+            if currency == "¢" { return false }
         }
         let sign = Self.string(frame[...])
         isNegative = ["-0", "−0", "0-", "(0)"].contains(sign)
