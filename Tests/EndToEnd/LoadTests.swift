@@ -26,7 +26,7 @@ extension EndToEnd {
             try await Cluster.connect(to: [node.address]).closing { cluster in
                 var found: [Int64] = []
                 for try await item in try await cluster.entities(Counter.self).all() {
-                    found.append(item.state?.balance ?? 0)
+                    found.append(item.state.balance)
                 }
                 return found
             }

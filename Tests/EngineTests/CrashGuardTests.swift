@@ -1,4 +1,5 @@
 import HoldfastPrimitives
+import HoldfastShards
 import TestSupport
 import Testing
 
@@ -21,5 +22,24 @@ import Testing
         }
         let known = executions.filter { execution in guards[1].wasRunning(execution, now: .zero) }
         #expect(known == executions)
+    }
+
+    @Test func `only a leader converts without a trial, and only until a load of the kind has crashed`() {
+        func admits(_ crashGuard: CrashGuard, _ converter: CrashGuard.Converter?, kind: String = "purse") -> Bool {
+            let request = LoadRequest(entity: [98], wantsState: true, key: nil, checkpoint: .zero, isRebuild: true)
+            return crashGuard.admits(
+                request, LoadResult(), of: kind, in: GroupID(1), by: converter, isCheckpoint: false, now: .zero)
+        }
+        func start(after last: Execution? = nil) -> CrashGuard {
+            CrashGuard(
+                recorder: nil, lastExecution: last.map { LastExecution($0, request: nil) }, broken: [], now: .zero)
+        }
+        #expect(admits(start(), .leader) && admits(start(), nil) && !admits(start(), .follower))
+
+        let (crashed, told, bereaved) = (start(after: .load("purse", [97])), start(), start())
+        told.heard(.suspect(.load("purse", [97])), from: NodeID(2), now: .zero)
+        bereaved.lost(NodeID(2), now: .zero)
+        #expect(![crashed, told, bereaved].contains { admits($0, .leader) })
+        #expect(!admits(crashed, nil) && admits(crashed, .leader, kind: "bag"))
     }
 }

@@ -80,10 +80,23 @@ import Testing
 
     private struct Versioned: Entity {
         static let kind = "versioned"
+        static let commands: Commands<Self> = [:]
         nonisolated(unsafe) static var version: UInt32 = 1
         nonisolated(unsafe) static var upcasts: Upcasts = []
         enum Event: Codable { case one }
         mutating func apply(_: Event) {}
+    }
+
+    @Test func `a version and upcasts count without their types`() {
+        struct Untyped: Entity {
+            static let kind = "untyped"
+            static let version = 2
+            static let upcasts = [Upcast.drop("a", in: 2)]
+            static let commands: Commands<Self> = [:]
+            func apply(_: Int) {}
+        }
+        let kind: any Entity.Type = Untyped.self
+        #expect(kind.versionNumber == 2 && kind.upcasts.count == 1)
     }
 
     @Test func `invalid lists of upcasts are refused at the start`() throws {
@@ -94,7 +107,7 @@ import Testing
         #expect(flaw(2, [.rename("a", to: "b", in: 2)]) == nil)
         #expect(flaw(3, [.rename("a", to: "b", in: 2), .rename("b", to: "a", in: 3)]) == nil)
         #expect(flaw(0, [])?.contains("begin at 1") ?? false)
-        #expect(flaw(1, [.drop("a", in: 1)])?.contains("static let version: UInt32 = 2") ?? false)
+        #expect(flaw(1, [.drop("a", in: 1)])?.contains("static let version = 2") ?? false)
         #expect(flaw(2, [.drop("a", in: 3)])?.contains("must be 2 to 2") ?? false)
         #expect(
             flaw(2, [.rename("a", to: "b", in: 2), .rename("b", to: "a", in: 2)])?.contains("in a circle") ?? false)

@@ -43,7 +43,7 @@ import Testing
             let property = words(Grown.self, at: path)
             #expect(
                 property.hasPrefix(
-                    "the state has a new “points”, and the kind “basket” is still of version 1. Raise it, as in `static let version: UInt32 = 2`"
+                    "the state has a new “points”, and the kind “basket” is still of version 1. Raise it"
                 ), "\(property)")
             #expect(words(Counting.self, at: path).hasPrefix("“added” of an event has a new “quantity”"))
             #expect(words(Renamed<UnlistedRename>.self, at: path).contains("does not have version 2"))
@@ -134,6 +134,7 @@ import Testing
 
 private struct First: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     var skus: [String] = []
     var isPaid = false
     enum Event: Codable, Sendable { case added(sku: String), viewed }
@@ -142,6 +143,7 @@ private struct First: Entity {
 
 private struct Reordered: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     var isPaid = false
     var skus: [String] = []
     enum Event: Codable, Sendable { case viewed, added(sku: String) }
@@ -150,6 +152,7 @@ private struct Reordered: Entity {
 
 private struct Grown: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     var skus: [String] = []
     var isPaid = false
     var points = 0
@@ -159,6 +162,7 @@ private struct Grown: Entity {
 
 private struct Counting: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     var skus: [String] = []
     var isPaid = false
     enum Event: Codable, Sendable { case added(sku: String, quantity: Int), viewed }
@@ -187,6 +191,7 @@ private struct NoArticle: Error, CustomStringConvertible { var description: Stri
 
 private struct Renamed<C: Changes>: Entity {
     static var kind: String { "basket" }
+    static var commands: Commands<Self> { [:] }
     static var version: UInt32 { 2 }
     static var upcasts: Upcasts { C.upcasts }
     var skus: [String] = []
@@ -202,6 +207,7 @@ private struct Renamed<C: Changes>: Entity {
 
 private struct Opaque: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     enum Event: Codable, Sendable { case added }
     mutating func apply(_ event: Event) {}
     init() {}

@@ -135,6 +135,7 @@ import Testing
     @Test func `an apply that depends on more than its event is a flaw`() {
         struct Stamped: Entity {
             static let kind = "stamped"
+            static let commands: Commands<Self> = [:]
             var stamp: UUID?
             mutating func apply(_: Int) { stamp = UUID() }
         }
@@ -164,12 +165,14 @@ private enum Renamed: Codable, Hashable { case deposited(cents: Int, gratuity: I
 
 private struct First: Entity {
     static let kind = "purse"
+    static let commands: Commands<Self> = [:]
     var limit: Int?
     func apply(_: Tipped<Line>) {}
 }
 
 private struct Second<Event: Codable & Sendable, List: UpcastList>: Entity {
     static var kind: String { "purse" }
+    static var commands: Commands<Self> { [:] }
     static var version: UInt32 { 2 }
     static var upcasts: Upcasts { List.upcasts }
     var cents = 0
@@ -180,12 +183,14 @@ private enum Setting<Value: Codable & Sendable>: Codable { case set(value: Value
 
 private struct Holding<Value: Codable & Sendable>: Entity {
     static var kind: String { "purse" }
+    static var commands: Commands<Self> { [:] }
     var cents = 0
     func apply(_: Setting<Value>) {}
 }
 
 private struct Upgrading: Entity {
     static let kind = "purse"
+    static let commands: Commands<Self> = [:]
     static let version: UInt32 = 2
     var ceiling: Int?
     func apply(_: Tipped<Line>) {}

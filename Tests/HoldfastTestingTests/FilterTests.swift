@@ -86,7 +86,7 @@ private struct HarmlessShip: Entity {
 
     @Test func `the guides' closures select by the enum's own order`() async throws {
         try await run { (ships) async throws in
-            let risky = ships.all(tag: "@a").filter { $0.state.map { $0.hazard >= .high } ?? false }
+            let risky = ships.all(tag: "@a").filter { $0.state.hazard >= .high }
             let ids = try await risky.reduce(into: Set<String>()) { $0.insert($1.id) }
             #expect(ids == ["extreme:@a", "high:@a"])
             let erasure = try await ships.prepareErasure(tag: "@a") { $0.hazard < .high }

@@ -102,6 +102,7 @@ private struct Served: Entity {
 
 private struct BeforeRenaming: Entity {
     static let kind = "bill"
+    static let commands: Commands<Self> = [:]
     var bonus: Int?
     enum Event: Codable { case paid(dollars: Int, bonus: Int?) }
     func apply(_: Event) {}
@@ -109,6 +110,7 @@ private struct BeforeRenaming: Entity {
 
 private struct BeforeTips: Entity, Equatable {
     static let kind = "bill"
+    static let commands: Commands<Self> = [:]
     var dollars = 0
     var note: String?
     enum Event: Codable, Equatable { case paid(dollars: Int, note: String?) }
@@ -117,6 +119,7 @@ private struct BeforeTips: Entity, Equatable {
 
 private struct InCents: Entity {
     static let kind = "bill"
+    static let commands: Commands<Self> = [:]
     static let version: UInt32 = 3
     var tip: Int?
     func apply(_: Served.Event) {}
@@ -128,6 +131,7 @@ private struct InCents: Entity {
 
 private struct AfterRenaming: Entity {
     static let kind = "bill"
+    static let commands: Commands<Self> = [:]
     static let version: UInt32 = 3
     static let upcasts: Upcasts = [.renameField("paid.tip", to: "gratuity", in: 3)]
     var gratuity: Int?

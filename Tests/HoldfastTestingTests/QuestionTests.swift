@@ -40,7 +40,7 @@ import Testing
 
             let used = try await counters.sum(of: "balance", prefix: "acme:2026-12")
             let topTen = try await counters.list(orderBy: "balance desc", limit: 10)
-            #expect(used == 496 && topTen.map(\.state?.balance) == [31, 31, 31, 30, 29, 28, 27, 26, 25, 24])
+            #expect(used == 496 && topTen.map(\.state.balance) == [31, 31, 31, 30, 29, 28, 27, 26, 25, 24])
             #expect(topTen.prefix(3).map(\.id) == ["B", "acme:2026-12-31", "b"])
             #expect(try await counters.count(matching: "state->>'balance' > 29") == 4)
             #expect(try await counters.minimum(of: "id", as: String.self) == "B")

@@ -28,13 +28,13 @@ import Testing
                 }
             }
             #expect(try await collect(concerts.all()).map(\.id).sorted() == ids.sorted())
-            #expect(try await collect(concerts.all(prefix: "c1029")).map(\.state?.tickets) == [[0, 1]])
+            #expect(try await collect(concerts.all(prefix: "c1029")).map(\.state.tickets) == [[0, 1]])
 
             var free: [String: Int] = [:]
             let wanted = 1
             struct Seats: Decodable { var free: Int }
             for try await concert in concerts.all(select: "free", as: Seats.self, matching: "free >= \(wanted)") {
-                free[concert.id] = concert.state?.free
+                free[concert.id] = concert.state.free
             }
             #expect(free == ["c7": 1])
 
@@ -151,6 +151,7 @@ private struct Concert: Entity {
 
 private struct NewerConcert: Entity {
     static let kind = "concert"
+    static let commands: Commands<Self> = [:]
     static let version: UInt32 = 2
     static let upcasts: Upcasts = [.rename("sold", to: "booked", in: 2)]
 

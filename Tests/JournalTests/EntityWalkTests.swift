@@ -1,11 +1,11 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastProtocol
-import HoldfastShards
 import TestSupport
 import Testing
 
 @testable import HoldfastQueries
+@testable import HoldfastShards
 
 /// An owner's part of an aggregate or a sorted list.
 @Suite(.queued) struct EntityWalkTests {
@@ -75,13 +75,25 @@ import Testing
         #expect(try JSON.encode(walk.page(endingAt: nil)).count < EntitySelection.pageBytesMax + 2_048)
     }
 
+    @Test func `a list fails at a state that the serving code has not made`() throws {
+        var stale = StaleStates()
+        stale.codeIDs = [2]
+        func list(version: UInt32) throws(ConditionError) {
+            var walk = try EntityWalk(EntitySelection(limit: 9))
+            let stored = StoredState(revision: 1, state: Array("{}".utf8), version: version)
+            try walk.take(EntityRow(entity: [97], stored: stored), isHidden: false, stale)
+        }
+        try list(version: 2)
+        #expect(#expect(throws: ConditionError.self) { try list(version: 1) }?.code == .quarantined)
+    }
+
     @Test func `a state that cannot be read fails whatever depends on it`() throws {
         let placeholder = EntityRow(entity: [98], stored: StoredState(revision: 2, state: Array("null".utf8)))
         for unreadable in [row("b", "2", isQuarantined: true), placeholder] {
             let rows = [row("a", "1"), unreadable]
             let lists: [(ListResult, String)] = [
                 (.aggregate(max: "n"), ""), (.groups(by: "n"), ""), (.aggregate(), "state->>'n' > 0"),
-                (.ranking(order: "n"), ""),
+                (.ranking(order: "n"), ""), (.states, ""), (.states, "n < 2"),
                 (.revisions, "state->>'n' IS NULL"), (.revisions, "n IS NULL"),
             ]
             for (result, condition) in lists {

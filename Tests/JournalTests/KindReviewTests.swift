@@ -14,6 +14,7 @@ import Testing
     /// Reads the counter's events, but counts tens.
     private struct Tens: Entity {
         static let kind = "counter"
+        static let commands: Commands<Self> = [:]
         nonisolated(unsafe) static var version: UInt32 = 2
         var balance: Int64 = 0
         enum Event: Codable, Sendable { case incremented(by: Int64) }
@@ -22,6 +23,7 @@ import Testing
 
     private struct Renamed: Entity {
         static let kind = "counter"
+        static let commands: Commands<Self> = [:]
         static let version: UInt32 = 2
         var balance: Int64 = 0
         enum Event: Codable, Sendable { case added(by: Int64) }
@@ -31,6 +33,7 @@ import Testing
     /// Upgrades states to something else than the events give.
     private struct Misled: Entity {
         static let kind = "counter"
+        static let commands: Commands<Self> = [:]
         static let version: UInt32 = 2
         var balance: Int64 = 0
         enum Event: Codable, Sendable { case incremented(by: Int64) }
@@ -41,6 +44,7 @@ import Testing
     /// Has renamed the fields of the event and the state, which are both optional now.
     private struct Relabelled: Entity {
         static let kind = "counter"
+        static let commands: Commands<Self> = [:]
         static let version: UInt32 = 2
         var total: Int64?
         enum Event: Codable, Sendable { case incremented(amount: Int64?) }
@@ -50,6 +54,7 @@ import Testing
 
     private struct Dropping: Entity {
         static let kind = "counter"
+        static let commands: Commands<Self> = [:]
         static let version: UInt32 = 2
         static let upcasts: Upcasts = [.dropField("incremented.by", in: 2)]
         func apply(_: Relabelled.Event) {}

@@ -40,7 +40,7 @@ import Testing
         _ reader: JournalReader, _ selection: EntitySelection, changed: [EntityRow] = []
     ) throws -> (found: [String], next: String?) {
         let page = try reader.entities(group1, selection.typed(), changed: changed).get()
-        return (page.entities.map { "\($0.id) \($0.revision) \($0.state.map { "\($0)" } ?? "quarantined")" }, page.next)
+        return (page.entities.map { "\($0.id) \($0.revision) \($0.state?.description ?? "")" }, page.next)
     }
 
     @Test(arguments: modelSeeds(fixed: 1...3, new: 100))
@@ -237,7 +237,7 @@ import Testing
     @Test func `a list has the checkpoint's entities and those of memory, by the bytes of their ids`() throws {
         let folder = Folder()
         let file = try journal(
-            folder, [row("a", 1, 1), row("ä", 1, 2), row("c", 2, 3), row("B", 1, 4), row("q", 3, 0, unapplied: "[1]")])
+            folder, [row("a", 1, 1), row("ä", 1, 2), row("c", 2, 3), row("B", 1, 4)])
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close(); try? file.close() }
         let changed = [row("d", 1, 9), row("a", 5, 7), row("a", 5, 7), row("c", 1, 0), row("A", 0, 0), row("b", 1, 8)]
@@ -245,8 +245,7 @@ import Testing
         #expect(
             all.found == [
                 #"B 1 {"balance":4}"#, #"a 5 {"balance":7}"#, #"b 1 {"balance":8}"#, #"c 2 {"balance":3}"#,
-                #"d 1 {"balance":9}"#, "q 3 quarantined",
-                #"ä 1 {"balance":2}"#,
+                #"d 1 {"balance":9}"#, #"ä 1 {"balance":2}"#,
             ])
         #expect(all.next == nil)
         #expect(

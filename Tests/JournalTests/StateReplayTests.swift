@@ -201,6 +201,7 @@ import Testing
     func `every retained event is read, even if the state cannot be rebuilt`(trimmedBefore: UInt64?) throws {
         struct Changed: Entity {
             static let kind = "counter"
+            static let commands: Commands<Self> = [:]
             func apply(_: Int) {}
         }
         let folder = Folder()

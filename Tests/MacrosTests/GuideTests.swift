@@ -11,6 +11,7 @@ import Testing
 
     private struct Basket: Entity {
         static let kind = "basket"
+        static let commands: Commands<Self> = [:]
         static let version: UInt32 = 2
         static let upcasts: Upcasts = [
             .rename("added", to: "itemAdded", in: 2),

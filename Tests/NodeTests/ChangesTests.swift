@@ -88,6 +88,7 @@ import Testing
     @Test func `a misspelt event name is reported before anything is read`() async throws {
         struct Door: Entity {
             static let kind = "door"
+            static let commands: Commands<Self> = [:]
             enum Event: Codable { case opened(by: String), closed }
             func apply(_: Event) {}
         }

@@ -383,6 +383,7 @@ private final class Seen: Sendable {
 
     private struct Reserved: Entity {
         static let kind = "holdfast-mine"
+        static let commands: Commands<Self> = [:]
         mutating func apply(_ event: Int) {}
     }
 

@@ -44,6 +44,7 @@ private struct Second: Member {
 /// The same change without a new version number.
 private struct Undeclared: Member {
     static let kind = "member"
+    static let commands: Commands<Self> = [:]
 
     var loans = 0
     var lastLoan: Int?

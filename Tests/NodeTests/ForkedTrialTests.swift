@@ -43,6 +43,7 @@ import Testing
     @Test func `a kind is built in because of its type, not its name`() {
         struct OwnLedger: Entity {
             static let kind = Ledger.kind
+            static let commands: Commands<Self> = [:]
             func apply(_: Never) {}
         }
         let runtimes = KindRuntime.withForms([Counter.self, Ledger.self, OwnLedger.self])

@@ -37,6 +37,7 @@ struct KindFormTests {
 
     private struct Shape<Member: Codable & Sendable, Event: Codable & Sendable>: Entity {
         static var kind: String { "basket" }
+        static var commands: Commands<Self> { [:] }
         var member: Member?
         func apply(_: Event) {}
     }
@@ -208,8 +209,8 @@ struct KindFormTests {
         enum Stricter: Codable { case sold(seat: Int, note: String) }
         let (old, wider) = (KindForm(Shape<Int, Old>.self), KindForm(Shape<Int, Wider>.self))
         #expect(wider.difference(from: old) == "event.returned is new, event.sold.note is new")
-        #expect(wider.readsEvents(of: old) && !old.readsEvents(of: wider))
-        #expect(!KindForm(Shape<Int, Stricter>.self).readsEvents(of: old))
+        #expect(wider.unreadEvents(of: old) == nil && old.unreadEvents(of: wider) != nil)
+        #expect(KindForm(Shape<Int, Stricter>.self).unreadEvents(of: old) != nil)
     }
 
     @Test func `a decoder that traps on made-up values does not end the process`() {

@@ -20,7 +20,10 @@ import Testing
 
     private struct Renamed: Entity {
         static let kind = "purse"
+        static let commands: Commands<Self> = [:]
         static let version: UInt32 = 2
+        /// Nodes trust a closure, which may still leave a field unread.
+        static let upcasts: Upcasts = [.change("deposited", in: 2) { _ in }]
         var cents = 0
         enum Event: Codable { case deposited(cents: Int, gratuity: Int?) }
         mutating func apply(_ event: Event) { if case .deposited(let amount, _) = event { cents += amount } }
@@ -28,6 +31,7 @@ import Testing
 
     private struct Customer: Entity {
         static let kind = "customer"
+        static let commands: Commands<Self> = [:]
         var token = UUID()
         func apply(_: Int) {}
     }

@@ -129,6 +129,7 @@ struct LocalClusterTests {
 
     private struct Eventful: Entity {
         static let kind = "eventful"
+        static let commands: Commands<Self> = [:]
         static let queries: Queries<Self> = ["events": All.self]
         mutating func apply(_ event: Int) {}
     }

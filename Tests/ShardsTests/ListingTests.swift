@@ -56,6 +56,7 @@ import Testing
     @Test func `a listed state of an earlier version is marked as such`() throws {
         struct Second: Entity {
             static let kind = "counter"
+            static let commands: Commands<Self> = [:]
             static let version: UInt32 = 2
             func apply(_: Never) {}
         }

@@ -48,6 +48,7 @@ private struct NewBasket: Entity {
 /// Upgrades old states with code of its own.
 private struct UpgradedBasket: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     static let version: UInt32 = 2
     var count = 0
     var points = 0
@@ -63,6 +64,7 @@ private struct UpgradedBasket: Entity {
 /// Has an upcast that fails.
 private struct FailingBasket: Entity {
     static let kind = "basket"
+    static let commands: Commands<Self> = [:]
     static let version: UInt32 = 2
     static let upcasts: Upcasts = [.change("added", in: 2) { _ in throw NoPrice() }]
     struct NoPrice: Error, CustomStringConvertible { var description: String { "there is no price" } }

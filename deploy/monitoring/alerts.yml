@@ -210,8 +210,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'nodes use different schemas for the same version of a kind'
-          runbook: 'Raise the kind''s `version` in the changed binary, or run the previous binary again.'
+          summary: 'a node''s code does not fit what a kind has stored'
+          runbook: 'Run `holdfast kinds` to see the difference. Correct the code, or run the previous binary again.'
       - alert: HoldfastQuarantine
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="quarantine"})'
         for: 2m

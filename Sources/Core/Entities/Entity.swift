@@ -23,15 +23,20 @@ import HoldfastPrimitives
 public protocol Entity: Codable, Sendable {
     /// What can happen to the entity: an enum with synthesized coding, `{"incremented":{"by":10}}`.
     associatedtype Event: Codable & Sendable
+    /// The type of `version`, which Swift infers. Any integer type will do.
+    associatedtype VersionType = UInt32
 
     /// The stable name of the kind: 1 to 64 of `a–z A–Z 0–9 - _`, beginning with a letter.
     static var kind: String { get }
     /// The version of the kind's code, 1 by default. It is stored with every entry and state that the code makes. A
     /// state of another version is not used, but rebuilt from its events.
-    static var version: UInt32 { get }
+    static var version: VersionType { get }
+    /// `version` as it is stored. Do not declare it. If the compiler asks for it, `version` is not an integer.
+    static var versionNumber: UInt32 { get }
     /// Converts events of earlier versions.
     static var upcasts: Upcasts { get }
-    /// Every command of the kind by its stable name.
+    /// Every command of the kind by its stable name. It has no default, so that Swift cannot ignore a list of another
+    /// type.
     static var commands: Commands<Self> { get }
     /// Every query of the kind by its stable name.
     static var queries: Queries<Self> { get }
@@ -41,6 +46,9 @@ public protocol Entity: Codable, Sendable {
     /// Whether the kind must have tags, which atomic requests need; false by default. Every new kind has them, so this
     /// only makes a node fail early in an older cluster, where a kind can get tags only through a restore.
     static var hasTags: Bool { get }
+    /// The names of the properties that the state's coding leaves out on purpose, at any depth, such as a cache. They
+    /// return to their defaults whenever the state is read from disk, so nodes refuse code that omits any other.
+    static var unstoredProperties: [String] { get }
 
     /// The entity before its first event.
     init()
@@ -54,21 +62,41 @@ public protocol Entity: Codable, Sendable {
     static func upgrade(_ state: JSONObject, from version: UInt32) throws -> JSONObject?
 }
 
-extension Entity {
+extension Entity where VersionType == UInt32 {
     /// 1.
     public static var version: UInt32 { 1 }
+}
+
+extension Entity where VersionType: BinaryInteger {
+    /// `version`, or 0 if it is out of range.
+    public static var versionNumber: UInt32 { UInt32(exactly: version) ?? 0 }
+}
+
+/// Tells the default of `upgrade` from an author's.
+private struct NoUpgrade: Error {}
+
+extension Entity {
     /// None.
     public static var upcasts: Upcasts { [] }
     /// Nil.
-    public static func upgrade(_ state: JSONObject, from version: UInt32) throws -> JSONObject? { nil }
-    /// None.
-    public static var commands: Commands<Self> { [:] }
+    public static func upgrade(_ state: JSONObject, from version: UInt32) throws -> JSONObject? {
+        if version == 0 { throw NoUpgrade() }
+        return nil
+    }
     /// None.
     public static var queries: Queries<Self> { [:] }
     /// None.
     public static var timersBeforeCommands: [String] { [] }
     /// False.
     public static var hasTags: Bool { false }
+    /// None.
+    public static var unstoredProperties: [String] { [] }
+
+    /// Whether the author has written `upgrade`. This calls it with a version that does not exist, so it may trap.
+    package static var declaresUpgrade: Bool {
+        do { _ = try upgrade([:], from: 0) } catch is NoUpgrade { return false } catch {}
+        return true
+    }
 }
 
 /// A request to change an entity.
@@ -190,8 +218,8 @@ extension Entity {
             return
                 "\(Self.self) is named “\(kind)”: names that begin with holdfast- are the cluster's own; give the kind another one"
         }
-        guard version >= 1 else { return "the kind “\(kind)” has version 0: versions begin at 1" }
-        if let flaw = upcasts.flaw(of: kind, version) { return flaw }
+        guard versionNumber >= 1 else { return "the kind “\(kind)” has version \(version): versions begin at 1" }
+        if let flaw = upcasts.flaw(of: kind, versionNumber) { return flaw }
         let names = Set(commands.listed.map(\.name))
         for (name, _) in queries.listed {
             if names.contains(name) {

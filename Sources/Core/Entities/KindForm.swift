@@ -8,12 +8,33 @@ package struct KindForm: Codable, Hashable, Sendable {
     /// A hash of version and members. Its highest bit is set, so that it can stand in for a version number.
     package let id: UInt32
     /// By path: `"state.tickets.*.note": "optional string"`, `"event.sold": "case"`.
-    private let members: [String: String]
+    let members: [String: String]
+    /// Nil for a built-in kind, and if the form was recorded before its cluster had format 10.
+    package var meanings: Meanings?
+
+    /// What stored values mean, beyond their types. It does not count for `id`, so recording it rebuilds no state.
+    package struct Meanings: Codable, Hashable, Sendable {
+        /// The names of the cases that are stored as numbers, by path: `"event.put.item.1": "shield"`.
+        package var cases: [String: String] = [:]
+        /// The JSON of the constant initial values, by path: `"state.gold": "100"`.
+        package var initial: [String: String] = [:]
+        /// The events that have upcasts, each with the version of the change.
+        package var upcasts: [String] = []
+        /// The properties that the state's coding leaves out without saying so.
+        package var omitted: [String] = []
+
+        package init() {}
+
+        /// A value for `initial`. A long one is replaced by `#` and its hash.
+        package static func initial(json: [UInt8]) -> String {
+            json.count <= 64 ? String(decoding: json, as: UTF8.self) : "#\(Checksum.xxh64(json, seed: 0))"
+        }
+    }
 
     /// The type of an enum's case, and the prefix of a type that may be missing.
     package static let (enumCase, optional) = ("case", "optional ")
     /// A form must fit into a log entry. Further members count for the id alone.
-    private static let membersMax = 1_024
+    package static let membersMax = 1_024
 
     /// - Parameter additions: as ``ExtendedEntity/addedPaths``.
     package init(version: UInt32, members: [String: String], additions: [String] = []) {
@@ -51,7 +72,7 @@ package struct KindForm: Codable, Hashable, Sendable {
             && ["object", Self.optional + "object", Self.enumCase].contains(members[parent])
     }
 
-    private func names(after prefix: String) -> [String] {
+    func names(after prefix: String) -> [String] {
         let paths = members.keys.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
         return paths.filter { !$0.contains(".") }.sorted()
     }
@@ -66,15 +87,6 @@ package struct KindForm: Codable, Hashable, Sendable {
         return changes.prefix(3).joined(separator: ", ") + (changes.count > 3 ? ", and \(changes.count - 3) more" : "")
     }
 
-    /// Whether it reads all events of `old` completely: it adds only cases and optional members to them.
-    package func readsEvents(of old: KindForm) -> Bool {
-        changedPaths(from: old).allSatisfy { path in
-            guard path.hasPrefix("event") else { return true }
-            guard old.members[path] == nil, let type = members[path] else { return false }
-            return type == Self.enumCase || type.hasPrefix(Self.optional)
-        }
-    }
-
     /// Whether both have the same version and the same members of the state, as far as a form lists them all.
     package func hasState(of other: KindForm) -> Bool {
         version == other.version && max(members.count, other.members.count) < Self.membersMax
@@ -82,7 +94,7 @@ package struct KindForm: Codable, Hashable, Sendable {
     }
 
     /// Without the paths below a changed one.
-    private func changedPaths(from old: KindForm) -> [String] {
+    func changedPaths(from old: KindForm) -> [String] {
         let changed = Set(members.keys).union(old.members.keys).filter { members[$0] != old.members[$0] }
         return changed.filter { path in
             !path.indices.contains { path[$0] == "." && changed.contains(String(path[..<$0])) }

@@ -96,7 +96,7 @@ extension Command {
         guard let name = Target.commands.names[ObjectIdentifier(Self.self)] else {
             throw Failure(
                 .unknownCommand,
-                "\(Target.self) does not list \(Self.self) among its commands, in \(EntityDeclaration.commands)")
+                "\(Target.self) does not list \(Self.self) in its `commands`")
         }
         return EncodedMessage(name: name, payload: try encodedPayload(self, named: name, as: form))
     }
@@ -141,7 +141,7 @@ extension Query {
         guard let name = Target.queries.names[ObjectIdentifier(Self.self)] else {
             throw Failure(
                 .unknownQuery,
-                "\(Target.self) does not list \(Self.self) among its queries, in \(EntityDeclaration.queries)")
+                "\(Target.self) does not list \(Self.self) in `static let queries: Queries<Self>`")
         }
         return EncodedMessage(name: name, payload: try encodedPayload(self, named: name, as: form))
     }

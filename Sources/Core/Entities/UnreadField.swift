@@ -19,7 +19,7 @@ package struct UnreadField: Hashable, Sendable {
         switch source {
         case .event:
             "If it was renamed, add `.renameField(\"\(path)\", to: \"NEW\", in: \(version))` to "
-                + "\(EntityDeclaration.upcasts). If it is no longer needed, add `.dropField(\"\(path)\", in: \(version))`"
+                + "`upcasts`. If it is no longer needed, add `.dropField(\"\(path)\", in: \(version))`"
         case .state: "Move its value to the new field in `upgrade`, or remove it there if it is no longer needed"
         }
     }

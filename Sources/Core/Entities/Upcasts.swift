@@ -5,7 +5,7 @@ public import HoldfastJSON
 /// The journal is never rewritten. Whenever an old event is read (for a state, a feed or a read model, on whichever
 /// node), the changes since its version are applied to it, in the order of their versions:
 /// ```swift
-/// static let version: UInt32 = 3
+/// static let version = 3
 /// static let upcasts: Upcasts = [
 ///     .rename("added", to: "itemAdded", in: 2),
 ///     .change("itemAdded", in: 2) { $0["quantity"] = $0["quantity"] ?? 1 },
@@ -16,17 +16,11 @@ public import HoldfastJSON
 /// ]
 /// ```
 /// They are pure functions: every replica must get the same result.
-public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
+public typealias Upcasts = [Upcast]
+
+extension [Upcast] {
     /// By version; changes of one version keep their order.
-    private let steps: [Upcast]
-
-    /// Changes in any order: those of an earlier version are applied first.
-    public init(arrayLiteral elements: Upcast...) {
-        steps = elements.enumerated().sorted { ($0.element.version, $0.offset) < ($1.element.version, $1.offset) }.map(
-            \.element)
-    }
-
-    package var isEmpty: Bool { steps.isEmpty }
+    var steps: [Upcast] { sorted { $0.version < $1.version } }
 
     /// Converts an event of `version` to the current version: usually to one event, to several if it was split, to none
     /// if it was dropped.
@@ -34,7 +28,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     package func upcast(_ event: [UInt8], of version: UInt32, for newest: UInt32 = .max) throws(JSONError) -> [[UInt8]]
     {
         func isDue(_ step: Upcast) -> Bool { step.version > version && step.version <= newest }
-        guard steps.contains(where: { isDue($0) && $0.mayConcern(event) }) else { return [event] }
+        guard contains(where: { isDue($0) && $0.mayConcern(event) }) else { return [event] }
         var events = [try JSONValue.parse(event)]
         for step in steps where isDue(step) && events.contains(where: { step.concerns($0) }) {
             var next: [JSONValue] = []
@@ -83,6 +77,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
 
     /// Descriptions of the changes that none of these events uses.
     package func unused(by events: [(event: JSONValue, version: UInt32)]) -> [String] {
+        let steps = steps
         // The events may lack an optional field. A misspelt path is found anyway, because its field stays unread.
         var unused = Set(steps.indices.filter { !steps[$0].namesField })
         for (event, version) in events {
@@ -97,12 +92,11 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
 
     /// What is wrong with the list, as a message for its author; nil if nothing is.
     func flaw(of kind: String, _ version: UInt32) -> String? {
+        let steps = steps
         for step in steps where step.version < 2 || step.version > version {
             let flaw =
                 "the kind “\(kind)” is of version \(version) and changes the event “\(step.name)” in version \(step.version)"
-            guard version > 1 else {
-                return "\(flaw): that needs a version such as \(EntityDeclaration.version(after: 1))"
-            }
+            guard version > 1 else { return "\(flaw): that needs `static let version = 2` or more" }
             return "\(flaw): that must be 2 to \(version)"
         }
         for (index, step) in steps.enumerated() {
@@ -299,7 +293,7 @@ extension Entity {
     package static func read(_ event: [UInt8], of version: UInt32, by coder: JSONCoder<Event>) throws(JSONError)
         -> [Event]
     {
-        guard version < self.version else { return [try coder.decode(event)] }
+        guard version < versionNumber else { return [try coder.decode(event)] }
         var events: [Event] = []
         for event in try upcasts.upcast(event, of: version) { events.append(try coder.decode(event)) }
         return events

@@ -15,6 +15,8 @@ public enum FormatVersion {
     package static var separateKeys: UInt32 { 10 }
     /// Ledgers have events for windows, and a response says when its entity's window ends.
     package static var windows: UInt32 { 10 }
+    /// A kind's form has its `meanings`.
+    package static var meanings: UInt32 { 10 }
     /// A failure can carry `Failure.resumeAfter`.
     package static var resumeAfter: UInt32 { 10 }
 

@@ -171,7 +171,7 @@ public struct EntityPage: Codable, Hashable, Sendable {
 public struct ListedEntity: Hashable, Sendable {
     public var id: String
     public var revision: UInt64
-    /// The state as JSON; nil if this program cannot read the entity.
+    /// The state as JSON; nil if only revisions were asked for.
     public var state: JSONText?
     /// That of its page, which the client copies here. It is not encoded.
     package var stateVersion: UInt32?

@@ -375,8 +375,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
             )
         case .formsDiffer:
             (
-                "nodes use different schemas for the same version of a kind",
-                "Raise the kind's `version` in the changed binary, or run the previous binary again."
+                "a node's code does not fit what a kind has stored",
+                "Run `holdfast kinds` to see the difference. Correct the code, or run the previous binary again."
             )
         case .quarantine:
             (

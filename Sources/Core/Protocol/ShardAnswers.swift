@@ -72,7 +72,7 @@ package struct RunningKinds: Codable, Hashable, Sendable {
     package struct Version: Codable, Hashable, Sendable {
         package var kind: String
         package var version: UInt32
-        /// How the program differs from the one that serves under the same version.
+        /// Why its code is refused, or how it differs from the code that serves under the same version.
         package var problem: String?
 
         package init(kind: String, version: UInt32) {

@@ -28,6 +28,9 @@ final class Recorder: Decoder {
 
     var schema: JSONValue { schema(nested: nested.map { ($0.key, $0.recorder.schema, true) }) }
 
+    /// The keys of a type that has all its values in one object; empty for other types.
+    var flatKeys: [String] { whole == nil && nested.isEmpty ? declaredKeys : [] }
+
     /// What is certain about the type for `Schema.forExpressions`, even if its decoder has failed.
     /// - Parameter written: the keys that the decoded value encodes; nil if they are unknown.
     func findings(isDecoded: Bool, written: [String]?) -> JSONValue {

@@ -105,6 +105,8 @@ struct Derivation {
     var isForExamples = false
     /// See `Schema.forExpressions`.
     var isForExpressions = false
+    /// If set, a struct's schema lists the other properties that its coding omits.
+    var unstoredProperties: [String]?
     /// If set, types are described as far as possible; see `describe`.
     var standIns: StandIns?
 
@@ -163,7 +165,12 @@ struct Derivation {
                 break
             }
             if isForExpressions, Self.isUUID(type) { return ([value], Self.uuid) }
-            guard recorder.caseCount > 0 else { return ([value], recorder.schema) }
+            guard recorder.caseCount > 0 else {
+                let omitted = omittedProperties(of: value, keys: recorder.flatKeys)
+                guard !omitted.isEmpty, var schema = recorder.schema.object else { return ([value], recorder.schema) }
+                schema[Self.omitted] = .array(omitted.map(JSONValue.string))
+                return ([value], .object(schema))
+            }
             // One case after the other: each has its own members.
             var values = [value]
             var cases = [recorder.schema]

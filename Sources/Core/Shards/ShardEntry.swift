@@ -41,7 +41,11 @@ extension ShardMachine {
         case .aging: break
         case .comparisonPoint: details.version = version
         case .activation(let next): details.version = next
-        case .form: details.metadata = runtime.form.flatMap { try? JSON.encode(["form": $0]) } ?? []
+        case .form:
+            var form = runtime.form
+            // A node of the previous release would drop them from its checkpoints.
+            if !isFinalized { form?.meanings = nil }
+            details.metadata = form.flatMap { try? JSON.encode(["form": $0]) } ?? []
         case .actions(let json, let version): (details.actions, details.version) = (json, version ?? runtime.version)
         }
         return EntryRecord(at: clock.time, details: details).encoded()

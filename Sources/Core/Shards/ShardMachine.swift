@@ -69,6 +69,11 @@ public struct ShardMachine: Sendable {
     package internal(set) var forms: ShardForms
     /// Whether this program has the serving version and form.
     package internal(set) var runsServingCode = false
+    /// Why this program's code must not take over the shard.
+    package internal(set) var refusal: String?
+    /// False if the program lacks the kind, or its code is refused. A corrected program could have the same version and
+    /// form as the refused one, and would take its wrong states for its own. So checkpoints get placeholders instead.
+    package internal(set) var makesStates = false
     /// What this program writes as the version of its states; see `ShardForms`.
     package internal(set) var codeID: UInt32 = 0
     /// Entities whose replicas have different states after the same events and the same code version.
@@ -85,7 +90,7 @@ public struct ShardMachine: Sendable {
     /// The checkpoint from which this machine began.
     let restoredIndex: LogIndex
     /// False only if this machine has written all of the journal's states, and has had the kind's code for that.
-    package let mayHavePlaceholders: Bool
+    package internal(set) var mayHavePlaceholders: Bool
     var proposals = Proposals()
     /// The last record that was applied; kept for its buffers.
     var lastRecord: EntryRecord?
@@ -122,7 +127,7 @@ public struct ShardMachine: Sendable {
         appliedChecksum = restored.checksum
         writtenCheckpoint = restored.index
         restoredIndex = restored.index
-        mayHavePlaceholders = restored.index > .zero || runtime.isAbsent
+        mayHavePlaceholders = restored.index > .zero
         entities = EntityTable(settings: settings, isComplete: restored.index == .zero)
         sessions = SessionTable(
             settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.channelEpoch },
@@ -204,7 +209,7 @@ public struct ShardMachine: Sendable {
 
     /// The state of an entity that begins at this revision and has no events yet.
     func blank(at revision: UInt64) -> EntitySlot.Base {
-        runtime.isAbsent ? .notLoaded(revision: revision) : .value(runtime.initial, revision: revision)
+        makesStates ? .value(runtime.initial, revision: revision) : .notLoaded(revision: revision)
     }
 
     /// An entity's content for a checkpoint or list; nil if its state must be loaded first.
@@ -212,7 +217,7 @@ public struct ShardMachine: Sendable {
     func content(of position: Int) -> EntityRow.Content? {
         if entities.slots[position].isErased { return .nothing }
         // This program cannot build the state, so it writes a placeholder.
-        if runtime.isAbsent {
+        if !makesStates {
             return .stored(
                 StoredState(revision: entities.slots[position].revision, state: StoredState.lost, version: 0))
         }

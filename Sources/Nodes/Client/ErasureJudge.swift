@@ -17,7 +17,7 @@ struct ErasureJudge: Sendable {
 
     init<E: Entity>(_: E.Type, filter: (@Sendable (E) -> Bool)?) {
         kind = E.kind
-        version = E.version
+        version = E.versionNumber
         guard let filter else {
             isSelected = nil
             return

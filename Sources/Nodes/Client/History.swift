@@ -90,7 +90,7 @@ extension EntityReference {
 
     private func decode(_ stored: EntityEvent, _ forms: ServingForms) async throws(Failure) -> [RecordedEvent<E>] {
         let (json, version, coder) = (stored.event.bytes, stored.version ?? 1, JSONCoder<E.Event>())
-        let form = version > E.version ? try await forms.form(of: version, serving: bytes) : nil
+        let form = version > E.versionNumber ? try await forms.form(of: version, serving: bytes) : nil
         do throws(JSONError) {
             let events = try form == nil ? E.read(json, of: version, by: coder) : [coder.decode(event: json, of: form)]
             return events.map {

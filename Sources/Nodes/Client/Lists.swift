@@ -1,5 +1,5 @@
 public import HoldfastEntities
-internal import HoldfastJSON
+package import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 import HoldfastTestSwitches
@@ -12,8 +12,8 @@ public struct EntityList<Value: Sendable>: Sendable {
         public var id: String
         /// How many events it has had.
         public var revision: UInt64
-        /// The state, or what was selected from it; nil for an entity that the node's program cannot read.
-        public var state: Value?
+        /// The state, or what was selected from it.
+        public var state: Value
     }
 
     /// By shard, and in a shard by the bytes of their ids.
@@ -39,7 +39,8 @@ extension EntityCollection {
     ///   - condition: only entities that match this expression over `id`, `tag`, `revision` and the state's fields.
     ///   - limit: the most entities, 1 to 1,024. A page may have fewer and still not be the last.
     ///   - cursor: `next` of the page before.
-    /// - Throws: `.badExpression`, `.malformed` for a cursor that is none, and why there is no answer.
+    /// - Throws: `.badExpression`; `.quarantined` if a state cannot be read or is not rebuilt yet; `.malformed` for a
+    ///   cursor that is none; and why there is no answer.
     public func list(
         tag: String? = nil, prefix: String = "", matching condition: EntityExpression? = nil, limit: Int = 100,
         after cursor: String? = nil
@@ -120,16 +121,16 @@ extension EntityCollection {
         let page = try await questions.list(query, after: cursor, limit: limit)
         var items: [EntityList<Value>.Item] = []
         for entity in page.entities {
-            if type == E.self, select.isEmpty, let json = entity.state {
+            let json = try entity.stateText.bytes
+            if type == E.self, select.isEmpty,
                 let state = try await self[entity.id].state(
-                    from: json.bytes, at: entity.revision, of: entity.stateVersion, forms: questions.forms)
-                items.append(EntityList<Value>.Item(id: entity.id, revision: entity.revision, state: state as? Value))
+                    from: json, at: entity.revision, of: entity.stateVersion, forms: questions.forms) as? Value
+            {
+                items.append(EntityList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
                 continue
             }
             do throws(JSONError) {
-                let state = try entity.state.map { (text) throws(JSONError) in
-                    try JSON.decodeResult(type, from: text.bytes)
-                }
+                let state = try JSON.decodeResult(type, from: json)
                 items.append(EntityList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
             } catch {
                 let what = select.isEmpty ? "the state of" : "what `select` gives for"
@@ -141,7 +142,8 @@ extension EntityCollection {
 
     func questions() async throws(Failure) -> KindQuestions {
         let (channel, timeout) = (channel, timeout)
-        return try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }.reading(as: E.version)
+        return try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }.reading(
+            as: E.versionNumber)
     }
 }
 
@@ -163,6 +165,16 @@ struct PagedSequence<Element: Sendable, Cursor: Sendable>: AsyncSequence, AsyncI
             cursor = next
         }
         return rest.popFirst()
+    }
+}
+
+extension ListedEntity {
+    /// The state of an entity in a list. A leader of the previous release lists a quarantined entity without one.
+    package var stateText: JSONText {
+        get throws(Failure) {
+            guard let state else { throw Failure(.quarantined, "“\(id)” is in quarantine. See `holdfast kinds list`") }
+            return state
+        }
     }
 }
 
@@ -205,6 +217,7 @@ extension KindQuestions {
             let found: EntityPage
             do throws(Failure) {
                 found = try await self.page(of: selection, in: cursor.shard, after: cursor.id)
+                for entity in found.entities { _ = try entity.stateText }
             } catch {
                 // Return what has been found; the next page reports the error.
                 guard !page.entities.isEmpty, error.code != .badExpression else { throw error }

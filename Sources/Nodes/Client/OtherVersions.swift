@@ -69,8 +69,10 @@ extension EntityReference {
         from json: [UInt8], at revision: UInt64, of version: UInt32?, forms: @autoclosure () -> ServingForms
     ) async throws(Failure) -> E {
         func decoded() throws(Failure) -> E { try readingState { try JSON.decode(E.self, from: json) } }
-        guard let version, version != E.version else { return try decoded() }
-        if version < E.version, let state = try readingState({ try upgraded(json, from: version) }) { return state }
+        guard let version, version != E.versionNumber else { return try decoded() }
+        if version < E.versionNumber, let state = try readingState({ try upgraded(json, from: version) }) {
+            return state
+        }
         guard let mismatch = try readingState({ try JSONCoder<E>().fieldMismatch(in: json) }) else {
             return try decoded()
         }
@@ -80,7 +82,7 @@ extension EntityReference {
             return try decoded()
         }
         let failure = unreadableState(mismatch.advice(for: missing, in: version))
-        guard version < E.version else { throw failure }
+        guard version < E.versionNumber else { throw failure }
         do throws(Failure) { return try await rebuild(through: revision, newest: revision) } catch {
             throw [.historyTrimmed, .erased].contains(error.code) ? failure : error
         }

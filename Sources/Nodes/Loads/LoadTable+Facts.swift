@@ -60,9 +60,9 @@ extension LoadTable {
     private func facts<Value: Decodable>(_ prefix: String) async throws -> [Fact<Value>] {
         var found: [Fact<Value>] = []
         for try await item in records.all(prefix: prefix) {
-            guard let record = item.state, let json = record.plan?.content.opening else { continue }
+            guard let json = item.state.plan?.content.opening else { continue }
             let value = try JSON.decode(Value.self, from: Array(json.utf8))
-            found.append((String(item.id.dropFirst(prefix.count)), value, record.time))
+            found.append((String(item.id.dropFirst(prefix.count)), value, item.state.time))
         }
         return found.sorted { $0.time < $1.time }
     }

@@ -93,7 +93,7 @@ struct LoadTable: Sendable {
     private func loads(matching condition: EntityExpression) async throws -> [Load] {
         var found: [Load] = []
         for try await item in records.all(matching: condition) where !item.id.hasPrefix(Self.claimPrefix) {
-            if let record = item.state { found.append((item.id, record)) }
+            found.append((item.id, item.state))
         }
         return found
     }

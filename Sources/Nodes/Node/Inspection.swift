@@ -187,7 +187,7 @@ extension ClusterAccess {
         in number: Int, _ questions: KindQuestions, _ status: ClusterStatus, _ found: inout RebuiltStates,
         _ timeout: Duration
     ) async throws(Failure) {
-        var selection = EntitySelection(limit: 64)
+        var selection = EntitySelection([:], as: .revisions, limit: 64)
         while true {
             let page = try await questions.entities(in: number, selection)
             let entities = page.entities.map { Array($0.id.utf8) }

@@ -34,7 +34,7 @@ final class KindWarnings: Sendable {
             metadata: [
                 "kind": "\(kind.kind)", "field": "\(field.path)",
                 "advice":
-                    "\(field.advice(for: kind.version)). Then raise `version`, so that the stored states are rebuilt",
+                    "\(field.advice(for: kind.versionNumber)). Then raise `version`, so that the stored states are rebuilt",
             ])
     }
 

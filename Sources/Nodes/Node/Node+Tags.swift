@@ -3,12 +3,19 @@ internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastShards
 internal import Logging
 
 extension Node {
     /// Creates a kind unless the cluster has it, and fails if it lacks the tags that this node requires.
     func register(_ type: any Entity.Type, shards: Int, timeout: Duration = .seconds(10)) async throws(Failure) {
         let kind = type.kind
+        // A kind that has served with this mistake goes on, and reports a problem.
+        if let omission = KindRuntime.withForms([type])[0].form?.omission,
+            try await !clusterMap(timeout: timeout).kinds.contains(where: { $0.name == kind })
+        {
+            throw Failure(.malformed, "the new kind “\(kind)” is refused: \(omission)")
+        }
         let needsTags = type.hasTags || configuration.taggedKinds.contains(kind)
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
         // A cluster that has yet to rise from an old format rejects tags, even for a kind that it has.

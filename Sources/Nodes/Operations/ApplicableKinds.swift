@@ -20,7 +20,7 @@ extension JournalReader {
             // The built-in ledgers have always recorded their form, right after a shard's first entry.
             return try shards().contains { ShardID($0.shard)?.kind == Ledger.kind && $0.commitIndex > LogIndex(1) }
         }
-        return KindRuntime.withForms([Ledger.self])[0].form?.readsEvents(of: form) == false
+        return !form.describesEvents || KindRuntime.withForms([Ledger.self])[0].form?.unreadEvents(of: form) != nil
     }
 
     /// An owner records its form before it decides much, so the first entries of a shard are enough.

@@ -37,7 +37,6 @@ extension EntityMacro: MemberMacro {
         }
         if let name = kind.literalText, let flaw = StableName.flaw(name) { throw CodeError(flaw) }
         checkFirstValues(of: type, context)
-        checkDeclaredTypes(of: type, context)
         DeterminismCheck(context).walk(type.memberBlock)
 
         let own = type.declaredNames
@@ -52,9 +51,10 @@ extension EntityMacro: MemberMacro {
             let listed = messages.filter { $0.role == role }.flatMap { message in
                 message.names.map { "\"\($0)\": \(message.typeName).self" }
             }
-            guard !listed.isEmpty else { continue }
+            guard !listed.isEmpty || role == .command else { continue }
+            let entries = listed.isEmpty ? ":" : listed.joined(separator: ", ")
             members.append(
-                "\(access)static let \(role.list): \(role.list.capitalized)<\(type.name.text)> = [\(listed.joined(separator: ", "))]"
+                "\(access)static let \(role.list): \(role.list.capitalized)<\(type.name.text)> = [\(entries)]"
             )
         }
         members += messages.filter { !own.contains($0.typeName) }.map { $0.declaration(access) }

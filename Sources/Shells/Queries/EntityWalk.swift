@@ -8,7 +8,6 @@ package struct EntityWalk {
     private let limit: Int
     /// Nil unless the selection has a tag.
     private let tagged: EntitySelection?
-    private let isExact: Bool
     private let condition: CheckedExpression?
     /// Whether the result depends on the state of each entity that matches.
     private let needsStates: Bool
@@ -73,11 +72,11 @@ package struct EntityWalk {
             let groupKey = try add(text, for: .grouped)
             result = try .aggregate(sum: value(sum, for: .summed), min: value(min), max: value(max), groupKey: groupKey)
         }
-        isExact = selection.result != .states
         self.condition = condition
         self.values = values
         evaluator = try RowEvaluator(condition, values: values)
-        needsStates = isForFilter || values.contains(where: \.readsState)
+        needsStates =
+            selection.result == .states || isForFilter || select != nil || values.contains(where: \.readsState)
     }
 
     /// How the condition requires IDs to begin. The walk need not be given other entities.
@@ -96,12 +95,11 @@ package struct EntityWalk {
         // Before any expression runs, as its error could show an entity that the caller's token does not allow.
         if tagged?.admitsTag(of: row.entity) == false { return endRow() }
         let stored = row.stored()
-        let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
+        let isReadable = !stored.isQuarantined && !isHidden && !stale.isOfOtherCode(stored)
         let state = isReadable ? stored.state : nil
         try RowTable.Row.borrowing(id: row.entity, revision: stored.revision, state: state) {
             (row) throws(ConditionError) in
-            // A plain list shows that a state is missing. Other results would silently be wrong.
-            if isExact, !isReadable, condition?.readsState == true { throw .unreadable(row) }
+            if !isReadable, condition?.readsState == true { throw .unreadable(row) }
             // Entities of revision 0 do not exist.
             guard stored.revision > 0 || stored.isQuarantined, try evaluator?.evaluate(row) ?? true else { return }
             if needsStates, !isReadable { throw .unreadable(row) }

@@ -35,6 +35,7 @@ enum RenamedField {
 
 struct Ship: Entity {
     static let kind = "ship"
+    static let commands: Commands<Self> = [:]
     enum Hazard: Codable, Comparable { case low, high }
     var hazard = Hazard.low
     func apply(_ event: Int) {}

@@ -21,7 +21,7 @@ struct HistoryCheck<E: Entity>: Sendable {
     /// The end of the year 9999.
     private static var farFuture: Moment { Moment(milliseconds: 253_402_300_799_000) }
 
-    private func isEarlier(_ version: UInt32) -> Bool { hasEarlierCode && version < E.version }
+    private func isEarlier(_ version: UInt32) -> Bool { hasEarlierCode && version < E.versionNumber }
 
     /// Without its expiry, which the shard takes from its timers.
     private func timeless(refusal json: [UInt8], of command: String) -> [UInt8] {

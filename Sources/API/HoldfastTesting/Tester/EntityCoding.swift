@@ -86,7 +86,7 @@ struct EntityCoding<E: Entity>: Sendable {
     }
 
     /// The state after stored events of a code version.
-    func applying(_ stored: [[UInt8]], of version: UInt32 = E.version, to state: E) throws(EntityFlaw) -> E {
+    func applying(_ stored: [[UInt8]], of version: UInt32 = E.versionNumber, to state: E) throws(EntityFlaw) -> E {
         var state = state
         for bytes in stored {
             do throws(JSONError) {

@@ -89,7 +89,7 @@ public final class EntityTester<E: Entity> {
     public convenience init(storedState: String, by version: UInt32) throws {
         self.init()
         var bytes = Array(storedState.utf8)
-        if version != E.version {
+        if version != E.versionNumber {
             let upgraded: JSONObject?
             do { upgraded = try JSONValue.parse(bytes).object.flatMap { try E.upgrade($0, from: version) } } catch {
                 throw EntityFlaw(.coding, "the state \(storedState) of version \(version) cannot be taken on: \(error)")

@@ -40,17 +40,17 @@ extension EntityTester {
         if let flaw = E.flawOfKind { throw EntityFlaw(.schema, flaw) }
         var forms = try StoredForms(path: path)
         let own = try StoredForms.Form(E.self)
-        if let newest = forms.newest, newest > E.version {
+        if let newest = forms.newest, newest > E.versionNumber {
             throw EntityFlaw(
                 .schema,
-                "the kind “\(E.kind)” is of version \(E.version), and \(path) knows version \(newest): a version never goes down"
+                "the kind “\(E.kind)” is of version \(E.versionNumber), and \(path) knows version \(newest): a version never goes down"
             )
         }
         if isRecording {
             let isOfEarlierRelease = forms.newest != nil && forms.commands == nil
-            let checksValues = forms[E.version]?.checksValues ?? (E.version > 1)
-            forms[E.version] = own
-            forms[E.version]?.checksValues = checksValues
+            let checksValues = forms[E.versionNumber]?.checksValues ?? (E.versionNumber > 1)
+            forms[E.versionNumber] = own
+            forms[E.versionNumber]?.checksValues = checksValues
             if forms.commands == nil { forms.commands = RecordedCommands() }
             forms.commands?.add(E.self)
             if forms.responses == nil { forms.responses = RecordedResponses() }
@@ -67,23 +67,23 @@ extension EntityTester {
             try forms.write(to: path)
         }
         let record = "run `HOLDFAST_RECORD_SCHEMAS=1 swift test`, and check the file in"
-        guard let recorded = forms[E.version] else {
+        guard let recorded = forms[E.versionNumber] else {
             throw EntityFlaw(
-                .schema, "\(path) does not have version \(E.version) of the kind “\(E.kind)” yet: \(record)")
+                .schema, "\(path) does not have version \(E.versionNumber) of the kind “\(E.kind)” yet: \(record)")
         }
         if let difference = recorded.difference(from: own) {
             throw EntityFlaw(
                 .schema,
                 """
-                \(difference), and the kind “\(E.kind)” is still of version \(E.version). \
-                Raise it, as in \(EntityDeclaration.version(after: E.version)), \
+                \(difference), and the kind “\(E.kind)” is still of version \(E.versionNumber). \
+                Raise it, \
                 say in `upcasts` how older events read now, and \(record). \
-                If nothing has been stored by version \(E.version) yet, that last step is all.
+                If nothing has been stored by version \(E.versionNumber) yet, that last step is all.
                 """)
         }
         try checkEvents(of: forms, path)
         for (version, form) in forms.all { try checkCaseNumbers(of: form, version, own: own) }
-        for (version, form) in forms.all where version < E.version {
+        for (version, form) in forms.all where version < E.versionNumber {
             let checksValues = forms.all.first { $0.key > version }?.value.checksValues ?? false
             let unread =
                 try unreadInEvents(of: form, version, path, own: own, checksValues: checksValues)
@@ -92,7 +92,8 @@ extension EntityTester {
             throw EntityFlaw(
                 .schema,
                 "\(field.source.rawValue)s of version \(version) can have the field “\(field.path)”, which version "
-                    + "\(E.version) does not read, so its value would be ignored. \(field.advice(for: E.version))")
+                    + "\(E.versionNumber) does not read, so its value would be ignored. \(field.advice(for: E.versionNumber))"
+            )
         }
         try forms.commands?.check(E.self, path: path)
         try forms.responses?.check(E.self, path: path)
@@ -126,8 +127,8 @@ extension EntityTester {
                 else { continue }
                 throw EntityFlaw(
                     .schema,
-                    "version \(version) can store events such as \(event), and version \(E.version) cannot read that: "
-                        + "\(error). Convert it in \(EntityDeclaration.upcasts), or add a real example with these "
+                    "version \(version) can store events such as \(event), and version \(E.versionNumber) cannot read that: "
+                        + "\(error). Convert it in `upcasts`, or add a real example with these "
                         + "fields to \(path). "
                         + "If such a value was never stored, throw an error for it in an upcast")
             }
@@ -153,7 +154,7 @@ extension EntityTester {
                 of: EnumUse.all(in: event, of: form.fullEvent), with: enums(in: event, of: version, own: own))
         }
         let inStates = SchemaSamples.all(of: form.fullState).compactMap { state -> String? in
-            guard let old = state.object, let new = version < E.version ? try? E.upgrade(old, from: version) : old
+            guard let old = state.object, let new = version < E.versionNumber ? try? E.upgrade(old, from: version) : old
             else { return nil }
             return EnumUse.confusion(
                 of: EnumUse.all(in: state, of: form.fullState), with: EnumUse.all(in: .object(new), of: own.fullState))
@@ -192,8 +193,8 @@ extension EntityTester {
             do throws(JSONError) { _ = try E.read(event.serialized(), of: version, by: coder) } catch {
                 throw EntityFlaw(
                     .schema,
-                    "version \(version) stores events such as \(event), and version \(E.version) cannot read that: \(error). "
-                        + "Say in \(EntityDeclaration.upcasts) how it reads now. "
+                    "version \(version) stores events such as \(event), and version \(E.versionNumber) cannot read that: \(error). "
+                        + "Say in `upcasts` how it reads now. "
                         + "If such a value was never stored, replace the example in \(path) by a real one"
                 )
             }

@@ -315,7 +315,8 @@ extension Engine {
                 // No code of an entity runs, and only a checkpoint waits for it.
                 replica.shard.loaded(tombstone: result.tombstone, for: request)
             } else if crashGuard.admits(
-                request, result, of: replica.kind, in: group, isCheckpoint: isCheckpoint, now: now)
+                request, result, of: replica.kind, in: group, by: replica.converter(of: request, result),
+                isCheckpoint: isCheckpoint, now: now)
             {
                 accept(group, request, result, .none)
             }

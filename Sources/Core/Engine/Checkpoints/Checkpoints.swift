@@ -33,7 +33,7 @@ struct Checkpoints {
         var hasErasures = false
         /// A migration or a rebuild cannot go on until the states are on disk.
         var isAwaited = false
-        /// This program does not run the kind.
+        /// This program does not run the kind, or its code is refused.
         var isAbsent = false
     }
 

@@ -65,7 +65,8 @@ extension Engine {
     public var isCheckpointing: Bool {
         replicas.contains {
             let needsFinal =
-                isStopping && !skipsFinalCheckpoints && $0.checkpoints.needsFinal && $0.asShard?.isAbsent != true
+                isStopping && !skipsFinalCheckpoints && $0.checkpoints.needsFinal
+                && $0.asShard?.shard.makesStates != false
                 && mayWriteStates(of: $0)
             return !$0.isInstalling && ($0.checkpoints.stage != .idle || needsFinal)
         }
@@ -152,6 +153,6 @@ extension ShardReplica {
         let hasErasures = shard.hasScrubs && !checkpoints.collectsErasures(count: shard.scrubCount, now: now)
         return Checkpoints.Changes(
             entries: shard.dirtyEntries, entities: shard.dirtyEntities, bytes: shard.dirtyBytes,
-            hasErasures: hasErasures, isAwaited: isAwaited, isAbsent: isAbsent)
+            hasErasures: hasErasures, isAwaited: isAwaited, isAbsent: !shard.makesStates)
     }
 }

@@ -17,6 +17,10 @@ internal import HoldfastShards
 /// - Its request is *flagged* as a retry after a loss, and `believesFlags` agrees that there was one. A new leader
 ///   flags the messages and timers that were in flight at its failover.
 ///
+/// A *conversion* is a load that gives the code data which it has not made, as a rebuild does. All replicas convert the
+/// same states at the same time after a rollout, and one mistake can trap for many entities. So only a shard's leader,
+/// whose callers wait, converts without a trial, and only until a process is lost or a load of the kind has crashed.
+///
 /// For a built-in kind, only this node's own previous process and a crashed copy count as evidence.
 ///
 /// Its invariants are:
@@ -53,6 +57,8 @@ final class CrashGuard {
     private var lostPeerAt: Instant?
     /// The loads that flagged requests wait for. Such a load may be what ended the lost process.
     private var flaggedLoads: Set<Execution> = []
+    /// The kinds with a load that has ended a process or a copy.
+    private var trappingKinds: Set<String> = []
     private var trials = TrialQueue()
     /// Names each execution for the next process of this node.
     private let recorder: (any ExecutionRecorder)?
@@ -89,8 +95,13 @@ final class CrashGuard {
         suspects = Suspects(remembered: recorder?.remembered ?? [])
         guard let lastExecution else { return }
         suspects.insert(lastExecution.execution, lastExecution.request, now: now)
+        noteTrap(in: lastExecution.execution)
         // Another execution may crash this process before that one is tried. Then the next process must know both.
         recorder?.remember(lastExecution.execution.digest)
+    }
+
+    private func noteTrap(in execution: Execution) {
+        if execution.step == .load, !broken.contains(.ignoreSuspects) { trappingKinds.insert(execution.kind) }
     }
 
     func register(_ runtime: KindRuntime) { if runtime.isBuiltIn { builtInKinds.insert(runtime.name) } }
@@ -186,15 +197,26 @@ final class CrashGuard {
         if load.wantsState, isSuspect(request, now: now) { flaggedLoads.insert(.load(kind, load.entity)) }
     }
 
+    /// Who converts a state.
+    enum Converter { case leader, follower }
+
     /// Whether a loaded state may be decoded now. If not, it waits for its trial.
+    /// - Parameter converter: nil unless the load is a conversion after a rollout.
     func admits(
-        _ request: LoadRequest, _ result: LoadResult, of kind: String, in group: GroupID, isCheckpoint: Bool,
-        now: Instant
+        _ request: LoadRequest, _ result: LoadResult, of kind: String, in group: GroupID, by converter: Converter?,
+        isCheckpoint: Bool, now: Instant
     ) -> Bool {
-        let load = Execution.load(kind, request.entity)
-        // A quarantined entity is read again at each load, and may have crashed a process long ago.
-        let isSuspect = wasRunning(load, now: now) || result.state?.isSuspicious ?? false
         guard request.wantsState else { return true }
+        let load = Execution.load(kind, request.entity)
+        let hasCrashed = wasRunning(load, now: now)
+        // The entity's first load may be harmless, and its events come with later ones.
+        if hasCrashed { noteTrap(in: load) }
+        // A quarantined entity is read again at each load, and may have crashed a process long ago.
+        var isSuspect = hasCrashed || result.state?.isSuspicious ?? false
+        if request.isRebuild || converter != nil, trappingKinds.contains(kind) { isSuspect = true }
+        if let converter, !builtInKinds.contains(kind), converter == .follower || hasJustLostPeer(now: now) {
+            isSuspect = true
+        }
         let wasFlagged = !flaggedLoads.isEmpty && flaggedLoads.remove(load) != nil
         guard wasFlagged || isSuspect else { return true }
         trials.add(.init(subject: .load(group, request, result, isCheckpoint: isCheckpoint), execution: load))
@@ -280,6 +302,7 @@ final class CrashGuard {
             }
             suspects.insert(.execution(candidate.execution), now: now, isProven: candidate.execution.step == .query)
             recorder?.remember(candidate.execution.digest)
+            noteTrap(in: candidate.execution)
             return act(candidate, .crashes(alike: alike ?? []))
         }
         var candidate = candidate
@@ -350,9 +373,13 @@ final class CrashGuard {
     func heard(_ crashNotice: CrashNotice, from peer: NodeID, now: Instant) {
         switch crashNotice {
         case .started(let last):
-            if let last, !builtInKinds.contains(last.kind) { suspects.insert(last, nil, now: now) }
             leaving.remove(peer)
-        case .suspect(let execution): suspects.insert(.execution(execution), now: now)
+            guard let last, !builtInKinds.contains(last.kind) else { return }
+            suspects.insert(last, nil, now: now)
+            noteTrap(in: last)
+        case .suspect(let execution):
+            suspects.insert(.execution(execution), now: now)
+            noteTrap(in: execution)
         case .leaving: leaving.insert(peer)
         }
     }

@@ -180,6 +180,7 @@ final class PeerState {
         program = report
         versions = Dictionary(report.kinds.map { ($0.name, $0.version) }) { $1 }
         kinds = Set(versions.keys)
+        for form in report.forms { if let refused = form.refused { versions[form.kind] = refused.own } }
         return true
     }
 

@@ -11,13 +11,28 @@ struct FormReport: Codable, Equatable {
     var difference: String?
     /// Why even a majority must not activate it.
     var obstacle: String?
+    /// The versions to which the obstacle applies. Release 0.11 does not report them.
+    var refused: Refused?
+    /// As `KindForm.omission`, for code that serves nevertheless.
+    var omission: String?
+
+    struct Refused: Codable, Equatable {
+        var own: UInt32
+        var serving: UInt32
+    }
 
     /// The message for operators, to follow “node 3 ”.
     var problem: String? {
-        difference.map {
-            "runs “\(kind)” in another form than the one that serves, under the same version: \($0). "
-                + (obstacle ?? "Raise the kind's `version`, or run the same program on all nodes")
+        if let refused, let obstacle {
+            let override =
+                refused.own > refused.serving
+                ? ". If the code is right as it is, run `holdfast kinds activate \(kind) \(refused.own)`" : ""
+            return "runs code of “\(kind)” that is refused: \(obstacle)\(override). Until then, only the previous "
+                + "program can serve the kind"
         }
+        guard let difference else { return omission.map { "runs “\(kind)”, and \($0)" } }
+        return "runs “\(kind)” in another form than the one that serves, under the same version: \(difference). "
+            + (obstacle ?? "Raise the kind's `version`, or run the same program on all nodes")
     }
 }
 
@@ -39,23 +54,42 @@ extension Engine {
         guard peer == node else { return peers[peer]?.forms.first { $0.kind == replica.kind } }
         guard let own = replica.shard.runtime.form else { return nil }
         var report = FormReport(kind: replica.kind, id: own.id)
-        guard hasOtherForm(replica, on: node), let serving = replica.shard.forms.newest else { return report }
-        report.difference = own.difference(from: serving)
-        let remedy = "start the previous program again, or raise the kind's `version` and convert"
-        if !own.readsEvents(of: serving) {
-            report.obstacle = "It cannot read all stored events: \(remedy) them in `upcasts`"
-        } else if !own.hasState(of: serving),
-            settings.retainedEntries(of: replica.kind) != nil || replica.raft.firstAvailable > LogIndex(1)
-        {
-            report.obstacle = "It cannot rebuild states, as events are trimmed: \(remedy) the states in `upgrade`"
-        }
+        if replica.shard.runsServingCode { report.omission = own.omission }
+        guard !replica.shard.runsServingCode, let serving = replica.shard.forms.newest else { return report }
+        if hasOtherForm(replica, on: node) { report.difference = own.difference(from: serving) }
+        report.obstacle = replica.shard.refusal ?? trimmingObstacle(to: own, after: serving, in: replica)
+        if report.obstacle != nil { report.refused = .init(own: own.version, serving: replica.shard.version) }
         return report
     }
 
+    /// Why this program cannot rebuild or convert the stored states.
+    private func trimmingObstacle(to own: KindForm, after serving: KindForm, in replica: ShardReplica) -> String? {
+        func isTrimmed(_ replica: ShardReplica) -> Bool { replica.raft.firstAvailable > LogIndex(1) }
+        let cause = "it cannot rebuild states, as events are trimmed"
+        if own.version > replica.shard.version {
+            // If only some shards switched, neither program could serve the whole kind.
+            guard !replica.shard.runtime.mayUpgradeStates,
+                replicas.shards.contains(where: { $0.kind == replica.kind && isTrimmed($0) && !$0.isInstalling })
+            else { return nil }
+            return "\(cause). Convert the states in `upgrade`"
+        }
+        guard hasOtherForm(replica, on: node), !own.hasState(of: serving),
+            settings.retainedEntries(of: replica.kind) != nil || isTrimmed(replica)
+        else { return nil }
+        return "\(own.difference(from: serving)), and \(cause). Raise `version`, and convert the states in `upgrade`"
+    }
+
+    /// Whether a node's code must neither take over the shard nor count for a majority.
+    func isRefused(_ replica: ShardReplica, on peer: NodeID) -> Bool {
+        form(of: replica, on: peer)?.refused?.serving == version(activatedIn: replica)
+    }
+
+    /// For each kind, the report of a shard with a problem, if there is one.
     var ownForms: [FormReport] {
         var reports = runtimes.compactMapValues { kind in kind.form.map { FormReport(kind: kind.name, id: $0.id) } }
-        for replica in replicas.shards where hasOtherForm(replica, on: node) && reports[replica.kind]?.obstacle == nil {
-            reports[replica.kind] = form(of: replica, on: node)
+        for replica in replicas.shards where reports[replica.kind]?.obstacle == nil {
+            guard let report = form(of: replica, on: node), report.problem != nil else { continue }
+            reports[replica.kind] = report
         }
         return reports.values.sorted { $0.kind < $1.kind }
     }

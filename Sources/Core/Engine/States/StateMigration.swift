@@ -300,4 +300,12 @@ extension ShardReplica {
     fileprivate var mayHaveOtherStates: Bool {
         (shard.mayHavePlaceholders || requiredCodeID != nil) && !migration.isDone(codeID: requiredCodeID)
     }
+
+    /// Nil unless the load makes this code read what other code has stored.
+    func converter(of request: LoadRequest, _ result: LoadResult) -> CrashGuard.Converter? {
+        guard let codeID = requiredCodeID, !migration.isDone(codeID: codeID), let stored = result.state,
+            request.isRebuild || (shard.runtime.mayUpgradeStates && stored.version != codeID)
+        else { return nil }
+        return servingTerm == nil ? .follower : .leader
+    }
 }

@@ -11,12 +11,13 @@ internal import HoldfastShards
 /// one. From there on, members with older code store and vote, but decide and answer nothing. So replicas never differ
 /// by the code that made their states, and a failover during a rollout finds a node that can read them.
 ///
-/// A majority activates another form of the serving version in the same way; see `FormReport`.
+/// A majority activates another form of the serving version in the same way. Code that would change stored data is
+/// *refused*, and only an operator can activate it; see `FormReport`.
 struct VersionActivation {
     /// The version that this node last activated, and in which term.
     fileprivate var last: (term: Term, version: UInt32)?
-    /// The term in which this node last activated its form.
-    fileprivate var formTerm: Term?
+    /// The term in which this node last recorded its form, and whether with its meanings.
+    fileprivate var form: (term: Term, hasMeanings: Bool)?
     /// Whether the next tick calls `settleVersion`: the sweep has come, or its last attempt may have failed.
     var isDue = false
 }
@@ -51,7 +52,9 @@ extension Engine {
 
     /// Whether a majority of the shard's voters run this version or a newer one.
     private func isRunByMajority(_ version: UInt32, _ replica: ShardReplica) -> Bool {
-        isMajority(of: replica) { self.version(of: replica.kind, on: $0).map { $0 >= version } ?? false }
+        isMajority(of: replica) { peer in
+            (self.version(of: replica.kind, on: peer) ?? 0) >= version && !isRefused(replica, on: peer)
+        }
     }
 
     private func isMajority(of replica: ShardReplica, where counts: (NodeID) -> Bool) -> Bool {
@@ -65,13 +68,15 @@ extension Engine {
         guard runs(replica.kind, on: peer) else { return false }
         guard !settings.broken.contains(.serveAnyVersion) else { return true }
         let served = version(activatedIn: replica)
-        guard let version = version(of: replica.kind, on: peer), version >= served else { return false }
+        guard let version = version(of: replica.kind, on: peer), version >= served, !isRefused(replica, on: peer) else {
+            return false
+        }
         return (version == served && !hasOtherForm(replica, on: peer)) || runsNextCode(replica, on: peer)
     }
 
     /// Whether a node's code does not serve the shard yet, and may be activated.
     private func runsNextCode(_ replica: ShardReplica, on peer: NodeID) -> Bool {
-        guard let version = version(of: replica.kind, on: peer) else { return false }
+        guard let version = version(of: replica.kind, on: peer), !isRefused(replica, on: peer) else { return false }
         if version > replica.shard.version { return isRunByMajority(version, replica) }
         guard hasOtherForm(replica, on: peer), let form = form(of: replica, on: peer), form.obstacle == nil else {
             return false
@@ -88,7 +93,7 @@ extension Engine {
         let own = replica.shard.runtime.version
         if replica.isAbsent { return handOver(replica, isForVersion: true) }
         if mayServe(replica) {
-            if recordsForm(replica), replica.shard.forms.newest?.version != own { activate(replica) }
+            if lacksOwnForm(replica) { activate(replica) }
             settleKeys(of: replica)
             beginWork(of: replica)
         } else if runsNextCode(replica, on: node), own >= version(activatedIn: replica) {
@@ -108,10 +113,10 @@ extension Engine {
         let (own, term) = (replica.shard.runtime.version, replica.raft.term)
         if own > replica.shard.version {
             if replica.activation.last?.term != term { _ = append(own, to: replica) }
-        } else if replica.activation.formTerm != term,
-            propose(.form, in: replica) != nil
+        } else if replica.activation.form.map({ $0 != (term, recordsMeanings) }) ?? true,
+            proposeForm(in: replica) != nil
         {
-            replica.activation.formTerm = term
+            replica.activation.form = (term, recordsMeanings)
             guard let difference = form(of: replica, on: node)?.difference else { return }
             notice(
                 "the kind has changed without a new version: its states are rebuilt from their events",
@@ -119,21 +124,32 @@ extension Engine {
         }
     }
 
-    private func recordsForm(_ replica: ShardReplica) -> Bool { replica.shard.runtime.form != nil }
+    private var recordsMeanings: Bool { formatFloor >= FormatVersion.meanings }
+
+    /// Whether the shard has yet to record the form of the serving code, which this program runs.
+    private func lacksOwnForm(_ replica: ShardReplica) -> Bool {
+        guard let own = replica.shard.runtime.form else { return false }
+        let recorded = replica.shard.forms.newest
+        return recorded?.version != own.version || recordsMeanings && recorded?.meanings != own.meanings
+    }
+
+    private func proposeForm(in replica: ShardReplica) -> (LogIndex, Term)? {
+        if recordsMeanings { replica.shard.isFinalized = true }
+        return propose(.form, in: replica)
+    }
 
     /// Appends the entry that activates a version; nil if that is not possible now.
     private func append(_ version: UInt32, to replica: ShardReplica) -> LogIndex? {
-        let isOwnForm = version == replica.shard.runtime.version && recordsForm(replica)
-        guard let (index, term) = propose(isOwnForm ? .form : .activation(version: version), in: replica) else {
-            return nil
-        }
+        let isOwnForm = version == replica.shard.runtime.version && replica.shard.runtime.form != nil
+        let appended = isOwnForm ? proposeForm(in: replica) : propose(.activation(version: version), in: replica)
+        guard let (index, term) = appended else { return nil }
         replica.activation.last = (term, version)
         notice("activates version \(version) of the kind's code", group: replica.group)
         return index
     }
 
-    /// An operator need not wait until most nodes run a version. If this node runs another one, it stops deciding and
-    /// hands the shard over.
+    /// An operator need not wait until most nodes run a version, and can override its refusal. If this node runs another
+    /// one, it stops deciding and hands the shard over.
     func activate(_ version: UInt32, isDryRun: Bool, _ pending: OpenRequest, _ replica: ShardReplica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let shard = replica.name
@@ -173,7 +189,9 @@ extension Engine {
     /// Why this program does not serve the shard.
     func unserved(_ replica: ShardReplica) -> RequestFailure {
         let shard = replica.shard
-        if let problem = form(of: replica, on: node)?.problem { return .otherForm(replica.name, on: node, problem) }
+        if !shard.runsServingCode, let problem = form(of: replica, on: node)?.problem {
+            return .otherForm(replica.name, on: node, problem)
+        }
         return shard.runtime.isAbsent
             ? .noRunner(of: replica.kind, advice: settings.optionalKinds[replica.kind])
             : .versionUnreadable(replica.name, served: shard.version, own: shard.runtime.version)
@@ -182,9 +200,14 @@ extension Engine {
     // MARK: Reports to other nodes
 
     var ownKinds: ProgramReport {
-        let kinds = runtimes.values.map { ProgramReport.Kind(name: $0.name, version: $0.version) }
-        return ProgramReport(
-            kinds: kinds.sorted { $0.name < $1.name }, forms: ownForms)
+        let forms = ownForms
+        // A leader of the previous release would keep handing its shards to a majority with a newer version, refused or
+        // not. It does respect an obstacle under the serving version.
+        let kinds = runtimes.values.map { kind in
+            let refused = forms.first { $0.kind == kind.name }?.refused
+            return ProgramReport.Kind(name: kind.name, version: refused?.serving ?? kind.version)
+        }
+        return ProgramReport(kinds: kinds.sorted { $0.name < $1.name }, forms: forms)
     }
 }
 

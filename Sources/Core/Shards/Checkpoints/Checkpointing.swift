@@ -52,7 +52,7 @@ extension ShardMachine {
             captured.append(
                 CheckpointUnderWay.Captured(
                     position: position, content: content, unapplied: entities.slots[position].unapplied.count))
-            if content != nil, runtime.isAbsent || hasRebuilds { dropState(position) }
+            if content != nil, !makesStates || hasRebuilds { dropState(position) }
         }
         dirtyEntries = 0
         dirtyBytes = 0

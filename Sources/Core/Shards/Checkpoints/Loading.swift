@@ -404,7 +404,7 @@ extension ShardMachine {
     /// entity can be read again.
     mutating func dropState(_ position: Int) {
         let slot = entities.slots[position]
-        guard runtime.isAbsent || rebuildsWanted.contains(slot.id), !slot.hasProposals, !slot.isErased, !slot.isPinned
+        guard !makesStates || rebuildsWanted.contains(slot.id), !slot.hasProposals, !slot.isErased, !slot.isPinned
         else { return }
         entities.slots[position].base = .notLoaded(revision: slot.revision)
         entities.slots[position].unapplied = []

@@ -290,7 +290,7 @@ final class TypedKind<E: Entity>: Sendable {
 
     private let commands: Named<Decide>?
     private let queries: Named<Answer>?
-    private let version = E.version
+    private let version = E.versionNumber
     private let upcasts = E.upcasts
     let events = JSONCoder<E.Event>()
     let states = JSONCoder<E>()

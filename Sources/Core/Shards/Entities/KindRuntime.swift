@@ -24,6 +24,10 @@ package struct KindRuntime: Sendable {
     /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost, and a
     /// restore does not suspend its timers.
     package var isBuiltIn = false
+    /// False if the kind is known to have no `upgrade`.
+    package var mayUpgradeStates = true
+    /// Whether `version` has a type that release 0.11 ignored.
+    let isVersionNewlyRead: Bool
     /// Whether states without a version can be used, as the kind has never changed.
     package let isSteady: Bool
     let timersBeforeCommands: [String]
@@ -49,7 +53,7 @@ package struct KindRuntime: Sendable {
     ///   - reportMissed: called whenever a follow-up is accepted despite `WorkAnswer.missed`.
     package init<E: Entity>(_ type: E.Type, reportUnread: UnreadHandler?, reportMissed: MissedHandler? = nil) {
         precondition(StableName.isValid(E.kind), "\(E.self) is named \"\(E.kind)\": \(StableName.rule)")
-        self.init(type, name: E.kind, version: E.version, reportUnread: reportUnread, reportMissed: reportMissed)
+        self.init(type, name: E.kind, version: E.versionNumber, reportUnread: reportUnread, reportMissed: reportMissed)
     }
 
     private init<E: Entity>(
@@ -57,6 +61,7 @@ package struct KindRuntime: Sendable {
     ) {
         self.name = name
         self.version = version
+        isVersionNewlyRead = E.VersionType.self != UInt32.self
         isSteady = E.self is any SteadyEntity.Type
         timersBeforeCommands = E.timersBeforeCommands
         commands = E.commands.offered.map(\.name)
@@ -177,6 +182,7 @@ extension KindRuntime {
 /// Represents the entities of a kind whose code this program lacks.
 private struct AbsentEntity: Entity {
     static let kind = "absent"
+    static let commands: Commands<Self> = [:]
     func apply(_: Never) {}
 }
 

@@ -47,6 +47,15 @@ package struct ShardForms: Codable, Hashable, Sendable {
         return newest
     }
 
+    /// Why the program's code must not take over; nil if it may, or is older than the serving code.
+    /// - Parameter version: the serving one. If it is newer than the form, an operator has activated it.
+    package func refusal(of runtime: KindRuntime, serving version: UInt32) -> String? {
+        guard let own = runtime.form, let newest, own.version >= version,
+            own.version > version || newest.version == version
+        else { return nil }
+        return own.refusal(after: newest, upcasts: runtime.upcasts, isVersionNewlyRead: runtime.isVersionNewlyRead)
+    }
+
     /// Whether this program's code made a state with that code id.
     package func isOwn(_ codeID: UInt32, _ runtime: KindRuntime) -> Bool {
         guard let own = runtime.form else { return codeID == runtime.version }
@@ -88,7 +97,10 @@ package struct ShardForms: Codable, Hashable, Sendable {
 extension ShardMachine {
     /// Call it after a change of `runtime`, `version` or `forms`.
     mutating func compareCode() {
-        runsServingCode = version == runtime.version && forms.other(than: runtime) == nil
+        refusal = forms.refusal(of: runtime, serving: version)
+        makesStates = !runtime.isAbsent && refusal == nil
+        if !makesStates { mayHavePlaceholders = true }
+        runsServingCode = version == runtime.version && forms.other(than: runtime) == nil && refusal == nil
         codeID = forms.codeID(of: runtime)
         if let own = runtime.form, forms.hasRival(of: own) { forms.isMixed = true }
     }

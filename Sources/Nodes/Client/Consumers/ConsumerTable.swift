@@ -136,7 +136,7 @@ package struct ConsumerTable: Sendable {
         do throws(Failure) {
             repeat {
                 let page = try await entities.list(matching: condition, limit: 1_024, after: next)
-                for item in page.items { if let state = item.state { found.append((item.id, state)) } }
+                found += page.items.map { ($0.id, $0.state) }
                 next = page.next
             } while next != nil
         } catch {

@@ -177,7 +177,7 @@ extension Change {
         }
         do throws(JSONError) {
             wanted.checkFields(of: read, by: coder)
-            if read.version == E.version, wanted.isFilteredByNodes {
+            if read.version == E.versionNumber, wanted.isFilteredByNodes {
                 return emit(try coder.decode(event: read.event, of: item.newerForm))
             }
             for event in try E.upcasts.upcast(read.event, of: read.version) {

@@ -37,7 +37,7 @@ package struct WantedEvents<E: Entity>: Sendable {
         guard given.contains(where: { $0 != FeedEvent.erased }) else { return }
         var names = Set(given)
         let current = Self.currentNames
-        if let upcaster = EventUpcaster(E.upcasts, version: E.version, eventNames: { current }) {
+        if let upcaster = EventUpcaster(E.upcasts, version: E.versionNumber, eventNames: { current }) {
             for name in given where !current.contains(name) {
                 let successors = upcaster.successors(of: [name], knownTo: nil) ?? []
                 names.formUnion(successors)
@@ -48,7 +48,7 @@ package struct WantedEvents<E: Entity>: Sendable {
         self.names = names
         let all = E.upcasts.stored(as: names)
         isFilteredByNodes = !readsAll && all == names
-        if !readsAll { stored = all.sorted() + [EventSelection.type(forReaderOf: E.version)] }
+        if !readsAll { stored = all.sorted() + [EventSelection.type(forReaderOf: E.versionNumber)] }
         if let split, !isSplitRejected {
             warn(
                 "an event in `types` has been split, and the reader gets only those of its parts that `types` names",
@@ -91,7 +91,9 @@ package struct WantedEvents<E: Entity>: Sendable {
             try EventSelection.check(types: given + current.filter(names.contains), against: current + renamed)
         } catch {
             // The name may be that of an event which has been removed, with or without a new version.
-            if readsAll || (E.version <= 1 && names.isDisjoint(with: current + [FeedEvent.erased])) { throw error }
+            if readsAll || (E.versionNumber <= 1 && names.isDisjoint(with: current + [FeedEvent.erased])) {
+                throw error
+            }
             guard warnings.isFirst(error.message) else { return }
             warn(
                 "a name in `types` selects no event, and may be misspelt",
@@ -104,12 +106,12 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// rely on them to go on.
     /// - Throws: `.unreadableReply` if the reader must leave the event to newer code.
     func checkVersion(of event: FeedEvent) throws(Failure) {
-        guard event.version > E.version, !event.entity.isEmpty else { return }
+        guard event.version > E.versionNumber, !event.entity.isEmpty else { return }
         guard !readsAll else {
             throw Failure(
                 .unreadableReply,
                 "the next event of \(E.kind) is of version \(event.version), and this program has version "
-                    + "\(E.version). Update this program, unless a newer one reads the consumer too")
+                    + "\(E.versionNumber). Update this program, unless a newer one reads the consumer too")
         }
         guard warnings.isFirst() else { return }
         warn(
@@ -120,7 +122,7 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// Newer code may have added a field without raising the version. A service cannot stop there, because the parts
     /// of a split event can have unread fields too.
     func checkFields(of event: FeedEvent, by coder: JSONCoder<E.Event>) {
-        guard readsAll, event.version == E.version, !(E.self is any SteadyEntity.Type),
+        guard readsAll, event.version == E.versionNumber, !(E.self is any SteadyEntity.Type),
             let field = (try? coder.unreadFields(in: event.event))?.first(where: warnings.isFirst)
         else { return }
         warn(
@@ -136,7 +138,7 @@ package struct WantedEvents<E: Entity>: Sendable {
         guard let names else { return true }
         let name = JSONText(checked: event).onlyMember?.key ?? ""
         if names.contains(name) { return true }
-        guard version > E.version, !stored.contains(name) else { return false }
+        guard version > E.versionNumber, !stored.contains(name) else { return false }
         throw JSONError(
             .invalidValue,
             "it is named “\(name)” in version \(version), which may have renamed, split or added to the requested "

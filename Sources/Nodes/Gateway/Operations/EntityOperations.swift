@@ -130,10 +130,8 @@ private struct Noted<Document: Encodable>: Encodable {
     }
 }
 
-/// Quarantined entities are listed without a state.
 private let listedEntity = JSONValue.record(
-    ["id": .text, "revision": .count, "state": ["anyOf": ["{state}", .reference("Any")]]],
-    optional: ["quarantined": .flag]
+    ["id": .text, "revision": .count, "state": ["anyOf": ["{state}", .reference("Any")]]]
 ).named("{kind}-listed-entity")
 
 private func list(_ request: APIRequest) async throws -> Answer {

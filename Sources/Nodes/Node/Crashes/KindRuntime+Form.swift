@@ -9,7 +9,7 @@ package import Logging
 internal import Synchronization
 
 extension KindRuntime {
-    private typealias Derived = (form: KindForm, stateSchema: JSONValue?)
+    private typealias Derived = (form: KindForm, stateSchema: JSONValue?, mayUpgrade: Bool)
     private static let forms = Mutex<[ObjectIdentifier: Derived]>([:])
 
     /// The runtimes of kinds, with the forms of those that an application can change.
@@ -32,7 +32,9 @@ extension KindRuntime {
             }
             let derived = form(of: runtime.entity)
             runtimes[index].form = derived.form
+            if runtimes[index].isBuiltIn { runtimes[index].form?.meanings = nil }
             runtimes[index].stateSchema = derived.stateSchema
+            runtimes[index].mayUpgradeStates = derived.mayUpgrade
         }
         return runtimes
     }
@@ -41,27 +43,32 @@ extension KindRuntime {
     private static func form(of kind: any Entity.Type) -> Derived {
         if let known = forms.withLock({ $0[ObjectIdentifier(kind)] }) { return known }
         // A copy proves nothing if it inherits a held lock, so there are several attempts.
-        let safety = decoderSafety(of: kind) ?? decoderSafety(of: kind) ?? decoderSafety(of: kind) ?? .all
-        let schema = safety == .nothing ? .none : Optional(Schema.forExpressions(kind, isThorough: safety == .all))
-        let derived = (KindForm(kind, runsDecoders: safety != .nothing), schema)
+        let safety = decoderSafety(of: kind) ?? decoderSafety(of: kind) ?? decoderSafety(of: kind) ?? .schemas
+        let schema = safety == .nothing ? .none : Optional(Schema.forExpressions(kind, isThorough: safety >= .schemas))
+        let derived = (KindForm(kind, runsDecoders: safety != .nothing), schema, safety < .all || kind.declaresUpgrade)
         forms.withLock { $0[ObjectIdentifier(kind)] = derived }
         return derived
     }
 
-    /// What can be derived without a trap. The schema for expressions runs more of the application's code than the form.
-    private enum DecoderSafety { case nothing, form, all }
+    /// What can be derived without a trap. The schema for expressions runs more of the application's code than the form,
+    /// and `all` includes a call of `upgrade`.
+    private enum DecoderSafety: Comparable { case nothing, form, schemas, all }
 
     /// Nil if the copy gave no proof. Blocks until it has ended.
     private static func decoderSafety(of kind: any Entity.Type) -> DecoderSafety? {
         let safety = Mutex<DecoderSafety?>(nil)
         let ended = DispatchSemaphore(value: 0)
-        ForkedTrial.run(2) { step in
-            if step == 0 { _ = KindForm(kind) } else { _ = Schema.forExpressions(kind) }
+        ForkedTrial.run(3) { step in
+            switch step {
+            case 0: _ = KindForm(kind)
+            case 1: _ = Schema.forExpressions(kind)
+            default: _ = kind.declaresUpgrade
+            }
         } completion: { end, _ in
             let proven: DecoderSafety? =
                 switch end {
                 case .survived: .all
-                case .ended(let count, isProof: true): count == 0 ? .nothing : .form
+                case .ended(let count, isProof: true): [.nothing, .form, .schemas][count]
                 case .ended, .impossible: nil
                 }
             safety.withLock { $0 = proven }

@@ -17,7 +17,7 @@ package struct KindDocument: Encodable, Sendable {
     package struct MemberVersion: Encodable, Sendable {
         package var node: NodeID
         package var version: UInt32
-        /// How its program differs from the one that serves under the same version.
+        /// Why its code is refused, or how it differs from the code that serves under the same version.
         package var problem: String?
     }
 

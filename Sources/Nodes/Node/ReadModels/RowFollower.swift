@@ -174,7 +174,7 @@ package struct RowSource<Database>: Sendable {
     ) {
         let coder = JSONCoder<E.Event>()
         kind = E.kind
-        version = E.version
+        version = E.versionNumber
         hasErasures = erased != nil
         self.apply = { item, shards, database in
             if item.event.entity.isEmpty {

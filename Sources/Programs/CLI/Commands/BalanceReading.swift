@@ -178,10 +178,7 @@ struct BalanceList<Kind: BalanceKind>: AsyncParsableCommand, ShowingCommand {
     }
 
     private func row(of entity: ListedEntity) throws -> [JSONValue] {
-        if entity.state == nil {
-            StandardError.note("“\(entity.id)” is in quarantine, so its value is unknown.", asJSON: output.json)
-        }
-        let balance = try entity.state.map { try JSON.decode(Kind.self, from: $0.bytes).balance }
-        return [.string(entity.id), balance.map(JSONValue.integer) ?? .null, JSONValue(entity.revision)]
+        let balance = try JSON.decode(Kind.self, from: entity.stateText.bytes).balance
+        return [.string(entity.id), .integer(balance), JSONValue(entity.revision)]
     }
 }

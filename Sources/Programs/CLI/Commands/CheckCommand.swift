@@ -13,12 +13,12 @@ struct CheckCommand: AsyncParsableCommand {
         abstract: "Check before a rollout that this binary can read all existing data.",
         discussion: """
             Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a \
-            temporary backup). It compares the fields of states and events with the recorded schema, reads every \
+            temporary backup). It compares the code with the recorded schema as the nodes do, reads every \
             event, and rebuilds every stored state. The check fails if stored data has a field that the new code \
             would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration). \
             It also fails if a pending timer, message, follow-up or effect can no longer be read, or the \
-            latest command of each name that a current leader has sent as a message, timer or follow-up. Kinds \
-            that this binary does not include are not checked, and a warning names them.
+            latest command of each name that a current leader has sent as a message, timer or follow-up. A stored \
+            kind that this binary does not include fails the check too.
 
             Exits with 0 if all data is readable and every rebuilt state equals the stored one. If you have \
             increased a kind's version number, its states are allowed to differ. The exit code is 1 if the check \
@@ -26,6 +26,8 @@ struct CheckCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var source: SourceOptions
+    @Option(help: ArgumentHelp("Stored kinds that another program runs, separated by commas.", valueName: "names"))
+    var exceptKinds: String?
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
@@ -49,29 +51,29 @@ struct CheckCommand: AsyncParsableCommand {
         let work = damage.isEmpty ? try reviewWork(in: reader) : WorkReview(for: [], effects: [:])
         let sent = work.unreadableIfSentAgain.map(SentFinding.init)
         let current = sent.filter(\.byCurrentLeader)
-        let isHarmful = found.reviews.contains { $0.isHarmful } || !work.unreadable.isEmpty || !current.isEmpty
         let stored = damage.isEmpty ? try reader.shards().compactMap { ShardID($0.shard)?.kind } : []
         let unchecked = Set(stored).subtracting(found.reviews.map(\.kind)).filter { !StableName.isReserved($0) }
             .sorted()
         let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
+        let excepted = exceptKinds.map(NodeSettings.names) ?? []
+        let missing = unchecked.filter { !excepted.contains($0) }.map { kind in
+            Printable.text(
+                "\(kind): this binary does not include the stored kind. If you renamed it, restore its name. If another "
+                    + "program runs it, pass --except-kinds \(kind)")
+        }
+        let omissions = Verification.kinds.filter { absent.contains($0.name) }.compactMap { kind in
+            kind.form?.omission.map { "\(kind.name): nodes would refuse the new kind: \($0)" }
+        }
+        let obstacles = work.unreadable.map(\.line) + current.map(\.line) + missing + omissions
+        let isHarmful = found.reviews.contains { $0.isHarmful } || !obstacles.isEmpty
         let report = CheckReport(
             sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
             unchecked: unchecked, unreadableWork: work.unreadable, unreadableCommands: sent,
-            unhandledEffects: work.unhandledEffects.sorted(), placeholders: found.placeholderCount, problems: damage)
+            unhandledEffects: work.unhandledEffects.sorted(), placeholders: found.placeholderCount,
+            problems: damage + omissions)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
-        let findings = found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + current.map(\.line)
-        let withoutCommands = Program.current.kinds.filter { $0.hasNoCommands }.map { $0.kind }
-        for kind in withoutCommands where !output.json {
-            StandardError.line(
-                "warning: the kind “\(kind)” has no commands. List them in \(EntityDeclaration.commands).")
-        }
-        output.show(report, lines: findings + notes + found.placeholderLines + damage)
+        output.show(report, lines: found.reviews.flatMap(\.lines) + obstacles + notes + found.placeholderLines + damage)
         for finding in sent where !finding.byCurrentLeader && !output.json { StandardError.line(finding.warning) }
-        for kind in unchecked where !output.json {
-            StandardError.line(
-                "warning: the stored kind “\(Printable.text(kind))” was not checked, because this binary does not "
-                    + "include it. Run `check` with the program that does. If you renamed the kind, restore its name.")
-        }
         for effect in report.unhandledEffects where !output.json {
             StandardError.line(
                 "warning: pending effects “\(Printable.text(effect))” were not checked, because this binary has no "
@@ -105,10 +107,6 @@ struct CheckCommand: AsyncParsableCommand {
         }
         return review
     }
-}
-
-extension Entity {
-    fileprivate static var hasNoCommands: Bool { commands.listed.isEmpty }
 }
 
 extension WorkReview.Finding {
@@ -182,6 +180,7 @@ private struct KindFindings: Encodable {
     var examples: [String]
     var hasForm: Bool
     var formChange: String?
+    var refusal: String?
 
     struct Event: Encodable {
         var type: String
@@ -212,6 +211,7 @@ private struct KindFindings: Encodable {
         misled = review.misled
         hasForm = review.hasForm
         formChange = review.formChange
+        refusal = review.refusal
         unreadable = review.unreadable.map {
             Event(type: $0.name, count: $0.count, entity: $0.entity, revision: $0.revision, reason: $0.reason)
         }
@@ -229,18 +229,19 @@ extension KindReview {
     fileprivate var lines: [String] {
         var lines: [String] = []
         func report(_ text: String) { lines.append("\(kind): \(Printable.text(text))") }
-        let raise = "the version is still \(version): raise it, as in \(EntityDeclaration.version(after: version))"
+        let raise = "the version is still \(version): raise it"
         if newest > version {
             report(
                 "version \(newest) has written events here, but this program has version \(version): it would "
                     + "serve nothing. Roll out version \(newest) or a newer one")
         }
-        if let formChange { report("\(formChange), but \(raise)") }
+        if let refusal { report("nodes would refuse this code: \(refusal)") }
+        if let formChange, refusal == nil { report("\(formChange), but \(raise)") }
         for event in unreadable {
             report(
                 "\(counted(event.count, "event")) “\(event.name)” cannot be read, the first at revision "
                     + "\(event.revision) of \(event.entity): \(event.reason). Their entities would be in quarantine. "
-                    + "Convert them in \(EntityDeclaration.upcasts)")
+                    + "Convert them in `upcasts`")
         }
         for found in unread {
             report(
@@ -252,7 +253,7 @@ extension KindReview {
             report("\(counted(undeclared, "state")) would change, but \(raise). \(undeclaredExample ?? "")")
         }
         // The rest describes the rollout of a new version.
-        guard formChange == nil else { return lines }
+        guard formChange == nil, refusal == nil else { return lines }
         if stranded > 0 {
             report(
                 "\(counted(stranded, "state")) of earlier versions cannot be rebuilt, as events are trimmed: the "

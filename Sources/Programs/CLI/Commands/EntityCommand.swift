@@ -159,8 +159,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     /// A column for each member. Any state may add one, so the header needs the whole list.
     private func showCSV(_ entities: [ListedEntity]) throws {
         func members(of entity: ListedEntity) throws -> JSONObject {
-            guard let state = entity.state else { return JSONObject() }
-            let value = try JSONValue.parse(state.bytes)
+            let value = try JSONValue.parse(entity.stateText.bytes)
             return value.object ?? ["value": value]
         }
         var seen: Set<String> = []
@@ -170,7 +169,6 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         for entity in entities {
             let state = try members(of: entity)
             Spreadsheet.print([.string(entity.id), JSONValue(entity.revision)] + names.map { state[$0] ?? .null })
-            if entity.state == nil { StandardError.line("“\(entity.id)” is in quarantine, so its cells are empty.") }
         }
     }
 

@@ -132,8 +132,9 @@ struct ErasureOfMany {
         for id in erasure.ids.prefix(Self.shownMax) {
             // An id is the first of those that begin with it.
             let selection = EntitySelection([.prefix: id], limit: 1)
-            let page = try await questions.entities(in: questions.shard(of: try EntityID(id)), selection)
-            let state = page.entities.first { $0.id == id }?.state?.description ?? ""
+            // A state that cannot be shown, as in a quarantine, must not keep its entity from being erased.
+            let page = try? await questions.entities(in: questions.shard(of: try EntityID(id)), selection)
+            let state = page?.entities.first { $0.id == id }?.state?.description ?? ""
             lines.append("  " + Printable.text("\(id)  \(state.prefix(100))\(state.count > 100 ? "…" : "")"))
         }
         if erasure.countWithoutEvents > 0 {

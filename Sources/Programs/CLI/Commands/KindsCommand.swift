@@ -33,7 +33,7 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
                 // A kind that nobody serves must still be listed.
                 let code = try? await Program.current.code(
                     of: kind.kind, id: nil, in: cluster, timeout: min(timeout, .seconds(1)))
-                kinds[position].program = code?.version
+                kinds[position].program = code?.versionNumber
             }
             return (kinds, status)
         }
@@ -141,10 +141,11 @@ struct KindsSet: AsyncParsableCommand {
 struct KindsActivate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "activate",
-        abstract: "Activate a version of a kind before a majority of nodes run it.",
+        abstract: "Activate a version of a kind that a majority does not run yet, or that the nodes refuse.",
         discussion: """
             A version is activated automatically once a majority of a shard's nodes run it. Use this command if \
-            some nodes cannot be upgraded. Activation cannot be undone. Afterwards, only nodes with this version \
+            some nodes cannot be upgraded, or if `kinds list` names an obstacle that does not apply to your data. \
+            Activation cannot be undone. Afterwards, only nodes with this version \
             or a newer one can serve the kind, so the kind is unavailable while all of those nodes are down.
             """)
 

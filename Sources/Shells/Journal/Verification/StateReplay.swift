@@ -137,6 +137,7 @@ final class StateReplay {
         shard.forms = forms
         kind.review.hasForm = true
         kind.review.newest = max(kind.review.newest, newest.version)
+        kind.review.refusal = kind.review.refusal ?? forms.refusal(of: kind.runtime, serving: newest.version)
         if let other = forms.other(than: kind.runtime) {
             kind.review.formChange = kind.runtime.form?.difference(from: other)
         }
@@ -348,6 +349,8 @@ public struct KindReview: Hashable, Sendable {
     package var hasForm = false
     /// How this program's form differs from that one, if both have the same version.
     package var formChange: String?
+    /// Why the nodes would refuse this program's code.
+    package var refusal: String?
     /// Stored fields whose values this program would ignore.
     package var unread: [Unread] = []
 
@@ -377,7 +380,7 @@ public struct KindReview: Hashable, Sendable {
     /// Whether deploying this program would make data unreadable or change it silently.
     public var isHarmful: Bool {
         newest > version || !unreadable.isEmpty || undeclared > 0 || stranded > 0 || misled > 0 || formChange != nil
-            || !unread.isEmpty
+            || !unread.isEmpty || refusal != nil
     }
 
     /// The sum of this review and one of other entities.
@@ -393,6 +396,7 @@ public struct KindReview: Hashable, Sendable {
         sum.stranded += other.stranded
         sum.hasForm = hasForm || other.hasForm
         sum.formChange = formChange ?? other.formChange
+        sum.refusal = refusal ?? other.refusal
         sum.misled += other.misled
         sum.misledExample = misledExample ?? other.misledExample
         for event in other.unreadable {

@@ -3,7 +3,7 @@ import Holdfast
 /// An account, in cents, that is never overdrawn.
 struct BankAccount: Entity {
     static let kind = "account"
-    static let version: UInt32 = 2
+    static let version = 2
     static let upcasts: Upcasts = [
         .rename("withdrawn", to: "paidOut", in: 2),
         .split("returned", in: 2) { [("arrived", $0), ("deposited", $0)] },

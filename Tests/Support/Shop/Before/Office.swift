@@ -17,11 +17,11 @@ struct Audit: Effect {
 
     func write(from node: Node) async throws {
         var (cents, seats) = (0, 0)
-        for try await wallet in try await node.entities(Wallet.self).all() { cents += wallet.state?.cents ?? 0 }
-        for try await concert in try await node.entities(Concert.self).all() { seats += concert.state?.free.count ?? 0 }
+        for try await wallet in try await node.entities(Wallet.self).all() { cents += wallet.state.cents }
+        for try await concert in try await node.entities(Concert.self).all() { seats += concert.state.free.count }
         for try await item in try await node.entities(Ticket.self).all(matching: "state->>'seat' IS NOT NULL") {
             seats += 1
-            if let ticket = item.state, ticket.stage == .paid { cents += ticket.price }
+            if item.state.stage == .paid { cents += item.state.price }
         }
         try "\(cents) cents, \(seats) seats\n".write(toFile: "books.txt", atomically: true, encoding: .utf8)
     }

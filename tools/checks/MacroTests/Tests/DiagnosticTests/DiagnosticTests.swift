@@ -60,16 +60,6 @@ import Testing
         #expect(found.contains { $0.contains(words) }, "\(found)")
     }
 
-    @Test(arguments: [
-        ("version = 2", "version: UInt32"), ("version: Int = 2", "version: UInt32"),
-        ("upcasts: [Upcast] = []", "upcasts: Upcasts"), ("commands = [\"a\": A.self]", "commands: Commands<Self>"),
-        ("version: UInt32 = 2", nil), ("version = UInt32(2)", nil), ("upcasts: Upcasts = []", nil), ("limit = 2", nil),
-    ])
-    func `a declaration that Swift would ignore is named`(_ declaration: String, _ advice: String?) {
-        let found = errors("@Entity(\"shop\") struct Shop { static let \(declaration) }")
-        #expect(found.map { $0.hasSuffix("`\(advice ?? "")`") } == (advice == nil ? [] : [true]))
-    }
-
     @Test func `numbers from the context are allowed`() {
         let code = """
             @Entity("shop") struct Shop {
