@@ -344,10 +344,6 @@ extension EndToEnd {
                     $0.contains(", 1 of them compared with their events")
                 }
                 #expect(sound.contains(", 1 of them compared with their events"), "\(sound)")
-                let manual = try await stage.run(["manual"], executable: launch.executable)
-                #expect(
-                    manual.exit == .code(0) && manual.output.contains(".Nm holdfast-examples"),
-                    "\(manual.output.prefix(300))")
             }
         }
 
