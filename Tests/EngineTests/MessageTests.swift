@@ -39,7 +39,7 @@ import Testing
                 case .mail: decision.perform(Mail())
                 case .fax: decision.perform(Fax())
                 // The cluster has no counters.
-                case .count: decision.tell(Counter.self, "a", Counter.Increment(by: 1))
+                case .count: decision.tell(Counter.self, "a", Counter.Increment(by: 1), refused: .ignore)
                 case .timer(let name): decision.after(.seconds(3_600), as: name, send: Pass(hops: 0))
                 }
             }

@@ -91,7 +91,7 @@ import Testing
 
         struct Send: Command {
             func decide(_: Sender) -> Decision<Event, Done> {
-                Decision(.sent).tell(Counter.self, "nowhere", Counter.Increment(by: 1))
+                Decision(.sent).tell(Counter.self, "nowhere", Counter.Increment(by: 1), refused: .ignore)
             }
         }
     }

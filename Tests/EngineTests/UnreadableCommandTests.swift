@@ -2,7 +2,6 @@ import HoldfastDirectory
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
-import HoldfastShards
 import TestSupport
 import Testing
 
@@ -11,6 +10,7 @@ import struct Foundation.UUID
 
 @testable import HoldfastEngine
 @testable import HoldfastEntities
+@testable import HoldfastShards
 
 /// Messages, timers and follow-ups whose commands, replies or refusals the serving code cannot decode.
 @Suite(.queued) struct UnreadableCommandTests {
@@ -21,7 +21,10 @@ import struct Foundation.UUID
     struct Log<Version: Code>: Entity {
         static var kind: String { "log" }
         static var commands: Commands<Self> {
-            ["begin": Begin.self, "note": Note.self, "echo": Echo.self, "heard": Heard.self, "pay": Pay.self]
+            [
+                "begin": Begin.self, "note": Note.self, "echo": Echo.self, "heard": Heard.self, "pay": Pay.self,
+                "repeat": Repeat.self, "misdirect": Misdirect.self,
+            ]
         }
         static var timersBeforeCommands: [String] { ["bell"] }
 
@@ -31,6 +34,7 @@ import struct Foundation.UUID
 
         enum Begin: Command {
             case messages, timer, followUps, replies, refusals, effect, invalidWithFollowUp, invalid
+            case ignored, unexpected, unstorable, unstorableAndIgnored
 
             func decide(_: Log) -> Decision<Event, Done> {
                 let decision = Decision<Event, Done>.reply(Done())
@@ -50,8 +54,35 @@ import struct Foundation.UUID
                 case .invalidWithFollowUp:
                     decision.tell(Log.self, "b", Pay(cents: -1), refused: Note(7)).tell(Log.self, "b", Note(2))
                 case .invalid: decision.tell(Log.self, "b", Pay(cents: -1)).tell(Log.self, "b", Note(2))
+                case .ignored: decision.tell(Log.self, "b", Repeat(), refused: .ignore).tell(Log.self, "b", Note(2))
+                case .unexpected: Self.repeatWithoutFollowUp.tell(Log.self, "b", Note(2))
+                case .unstorable: decision.tell(Log.self, "b", Misdirect()).tell(Log.self, "b", Note(2))
+                case .unstorableAndIgnored:
+                    decision.tell(Log.self, "b", Misdirect(), refused: .ignore).tell(Log.self, "b", Note(2))
                 }
             }
+
+            /// Only release 0.11 could send this message.
+            private static var repeatWithoutFollowUp: Decision<Event, Done> {
+                let payload = JSONText(checked: Array("{}".utf8))
+                var decision = Decision<Event, Done>.reply(Done())
+                decision.chain = ActionChain(
+                    nil, adding: .tell(EntityMessage(kind: kind, id: "b", command: "repeat", payload: payload)))
+                return decision
+            }
+        }
+
+        /// Refused until there is a note.
+        struct Repeat: Command {
+            func decide(_ log: Log) throws(Note) -> Decision<Event, Done> {
+                guard let last = log.notes.last else { throw Note(0) }
+                return Decision(.noted(last))
+            }
+        }
+
+        /// It never throws, but its decision cannot be stored.
+        struct Misdirect: Command {
+            func decide(_: Log) -> Decision<Event, Done> { Decision(.noted(0)).tell(Log.self, "", Note(0)) }
         }
 
         struct Ring: Effect { static var name: String { "ring" } }
@@ -175,6 +206,36 @@ import struct Foundation.UUID
         #expect(try cluster.notes(of: "a") == (hasFollowUp ? [7] : []))
         let isParked = try cluster.outbox().map { $0.parked?.contains("is negative") == true }
         #expect(isParked == (hasFollowUp ? [] : [true]))
+    }
+
+    @Test(arguments: [Log<Strict>.Begin.ignored, .unexpected, .unstorable, .unstorableAndIgnored])
+    func `a refused message is parked and reported, unless its sender ignores what the receiver threw`(
+        begin: Log<Strict>.Begin
+    ) throws {
+        let cluster = try cluster(after: begin)
+        #expect(try cluster.notes(of: "b") == [2])
+        let isParked = try cluster.outbox().map { $0.parked?.hasPrefix("the receiver refused it") == true }
+        #expect(isParked == (begin == .ignored ? [] : [true]))
+        let problems = cluster.running.flatMap { engine in
+            engine.findProblems(adding: [])
+            return engine.problems
+        }
+        #expect(problems.contains { $0.type == .workParked } == (begin != .ignored))
+    }
+
+    @Test func `an operator's retry of a refused message is decided again, and takes effect once`() throws {
+        let cluster = try cluster(after: .unexpected)
+        try cluster.settle(try #require(try cluster.outbox().first), isDropped: false)
+        #expect(try cluster.notes(of: "b") == [2, 2] && cluster.outbox().isEmpty)
+    }
+
+    @Test func `an ignored refusal is no command that a program must read`() throws {
+        let decision = Log<Strict>.Begin.ignored.decide(Log())
+        var review = WorkReview(for: [KindRuntime(Log<Strict>.self)], effects: [:])
+        for action in try Action.list(from: Action.json(of: decision.actions)) {
+            review.check(WorkItem(id: 1, entity: "a", order: action, since: 0, due: nil), of: "log")
+        }
+        #expect(review.unreadable.isEmpty)
     }
 
     @Test func `only an error of the application's own code counts as a rejection`() {

@@ -20,7 +20,7 @@ import Testing
             func decide(_: Order) -> Decision<Event, Done> {
                 isStuck
                     ? Decision(.placed).tell(Absent.self, "a", Absent.Knock())
-                    : Decision(.placed).tell(Counter.self, "orders", Counter.Increment(by: 1))
+                    : Decision(.placed).tell(Counter.self, "orders", Counter.Increment(by: 1), refused: .ignore)
             }
         }
     }

@@ -23,7 +23,8 @@ private struct Gate: CallableEntity {
 
         func decide(_ gate: Gate) throws(Closed) -> Decision<Event, Done> {
             guard !gate.isClosed else { throw Closed() }
-            return Decision(.closed).tell(Counter.self, name, Counter.Increment(by: 1), replied: Pass(name: name))
+            return Decision(.closed).tell(
+                Counter.self, name, Counter.Increment(by: 1), replied: Pass(name: name), refused: .ignore)
         }
     }
 

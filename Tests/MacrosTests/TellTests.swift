@@ -14,13 +14,13 @@ public enum Season {
         public mutating func apply(_ event: Event) { sold += 1 }
 
         @Command public func sell(to buyer: String) -> Decision<Event, Done> {
-            Decision().tell(Account.self, buyer, Account.Withdraw(cents: 5), replied: Paid())
+            Decision().tell(Account.self, buyer, Account.Withdraw(cents: 5), replied: Paid(), refused: .ignore)
         }
 
         @OwnCommand("was-paid") public func paid() -> Decision<Event, Done> {
             Decision(.sold)
                 .tell(Hall.self, "main", Hall.Admit())
-                .tell(Counter.self, "sales", Counter.Increment(by: 1))
+                .tell(Counter.self, "sales", Counter.Increment(by: 1), refused: .ignore)
                 .tell(Concert.self, "encore", Sell(to: "bob"))
         }
     }

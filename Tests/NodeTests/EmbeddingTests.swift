@@ -32,7 +32,7 @@ import Testing
 
         struct Tell: Command {
             func decide(_: Gauge) -> Decision<Int, Done> {
-                Decision(1).tell(Counter.self, "a", Counter.Increment(by: 1))
+                Decision(1).tell(Counter.self, "a", Counter.Increment(by: 1), refused: .ignore)
             }
         }
     }

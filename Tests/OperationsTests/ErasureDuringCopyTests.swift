@@ -27,7 +27,7 @@ import Testing
             var to: String
 
             func decide(_ payer: Payer) -> Decision<Event, Done> {
-                Decision(.paid).tell(Counter.self, to, Counter.Increment(by: 1))
+                Decision(.paid).tell(Counter.self, to, Counter.Increment(by: 1), refused: .ignore)
             }
         }
     }

@@ -45,7 +45,8 @@ import Testing
 
             func decide(_ payer: Payer) -> Decision<Event, Done> {
                 Decision(.paid).tell(
-                    Counter.self, "till-\(name.suffix(2))", Counter.Increment(by: 1), replied: Confirm()
+                    Counter.self, "till-\(name.suffix(2))", Counter.Increment(by: 1), replied: Confirm(),
+                    refused: .ignore
                 )
                 .perform(Notice(name: name)).after(.seconds(86_400), as: "late", send: Open())
                 .at(cron: "0 0 29 2 *", in: "UTC", as: "leap", send: Open())

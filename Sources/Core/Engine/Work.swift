@@ -127,7 +127,9 @@ extension Engine {
                 return park(item, because: "it was delivered before, and the response is lost", in: replica)
             }
             // A command that crashes processes is recorded at the receiver, like a refusal.
-            if failure.failure.code == .fatal { return conclude(item, refusal: failure.failure.message, in: replica) }
+            if failure.failure.code == .fatal {
+                return conclude(item, Refused(json: [], message: failure.failure.message), in: replica)
+            }
             retry(item, after: failure, in: replica)
         case .failed(let failure): undecided(item, failure, in: replica)
         }
@@ -156,17 +158,17 @@ extension Engine {
     /// The failures of a command that no `decide` has seen, and that another version of the code may read.
     private static let unreadableCodes: [Failure.Code] = [.malformed, .unknownCommand, .unknownMember]
 
-    /// A receiver records a refusal for a message that the command's `init(from:)` rejects, and in release 0.7 for any
-    /// that it cannot read. It then gives the same response to every retry. No `decide` has seen the message, so it is
-    /// parked unless a follow-up tells the sender. An operator's retry sends it under a new number. That is not
-    /// automatic, because later messages may have overtaken it.
+    /// Parks a refused message unless its sender expects the refusal, because the message may carry an amount.
+    ///
+    /// The receiver gives the same response to every retry, so an operator's retry sends the message under a new number.
+    /// That is not automatic, because later messages may have overtaken it.
     private func conclude(_ item: WorkItem, _ refused: Refused, in replica: ShardReplica) {
-        guard case .tell(let message) = item.order, message.refused == nil, runtimes[message.kind]?.isBuiltIn != true,
-            refused.json.elementsEqual("null".utf8), refused.message.hasPrefix("\(message.command) cannot be read: ")
-        else { return conclude(item, json: refused.json, refusal: refused.message, in: replica) }
+        guard case .tell(let message) = item.order, !message.expects(refusal: refused.json) else {
+            return conclude(item, json: refused.json, refusal: refused.message, in: replica)
+        }
         guard replica.shard.wasRetried(item.id) else {
-            let advice = "It has no `refused:` follow-up. Drop it, or retry it once the receiver can read it"
-            return park(item, because: "\(refused.message). \(advice)", in: replica)
+            let advice = "It has no `refused:` follow-up. Retry it once the receiver can accept it, or drop it"
+            return park(item, because: "the receiver refused it: \(refused.message). \(advice)", in: replica)
         }
         decide(FollowUp(EncodedMessage(name: StableName.resend, payload: Array("{}".utf8))), for: item, in: replica)
     }

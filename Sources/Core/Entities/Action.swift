@@ -124,6 +124,10 @@ package struct FollowUp: Codable, Hashable, Sendable {
         command = message.name
         payload = JSONText(checked: message.payload)
     }
+
+    /// Stands for `refused: .ignore`. No kind can have a command of this name. Nodes of release 0.11 would drop a new
+    /// field from their checkpoints, but they keep this, and leave such a refusal pending for a newer leader.
+    static let ignore = FollowUp(EncodedMessage(name: "?ignore", payload: Array("{}".utf8)))
 }
 
 package struct EntityMessage: Codable, Hashable, Sendable {
@@ -136,6 +140,15 @@ package struct EntityMessage: Codable, Hashable, Sendable {
     package var refused: FollowUp?
     /// As `Action.flow`.
     package var flow: UInt64?
+
+    /// The command that the sender gets after a refusal.
+    package var refusalFollowUp: FollowUp? { refused == .ignore ? nil : refused }
+
+    /// Whether the sender handles this refusal, or has said that it ignores it. It can only ignore an error that the
+    /// receiver's `decide` has thrown, and all other refusals have no value.
+    package func expects(refusal json: [UInt8]) -> Bool {
+        refused == .ignore ? !json.isEmpty && !json.elementsEqual("null".utf8) : refused != nil
+    }
 }
 
 package struct TimerOrder: Codable, Hashable, Sendable {

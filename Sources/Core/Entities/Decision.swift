@@ -63,8 +63,10 @@ extension Decision {
     /// Decision(.sent(cents: 5), reply: balance - 5)
     ///     .tell(Account.self, "bob", Deposit(cents: 5), refused: Refund(cents: 5))
     /// ```
+    /// Only a command whose `decide` does not throw can be sent without `refused:`. If it fails in another way, for
+    /// example by trapping, the message is parked for an operator.
     /// - Parameter id: 1 to 512 bytes of UTF-8. The entity need not exist yet.
-    public func tell<C: Command>(_: C.Target.Type, _ id: String, _ command: C) -> Decision {
+    public func tell<C: Command>(_: C.Target.Type, _ id: String, _ command: C) -> Decision where C.Refusal == Never {
         telling(id, command) { _ throws(Failure) in }
     }
 
@@ -75,11 +77,36 @@ extension Decision {
         telling(id, command) { message throws(Failure) in message.refused = FollowUp(try refused.encodedMessage()) }
     }
 
+    /// The same; if the receiver refuses, nothing more happens.
+    public func tell<C: Command>(_: C.Target.Type, _ id: String, _ command: C, refused: IgnoredRefusal) -> Decision {
+        telling(id, command) { message throws(Failure) in message.refused = .ignore }
+    }
+
     /// The same; once the receiver has accepted it, this entity gets the command `replied`, which can read
     /// ``Context/reply(to:)``.
     public func tell<C: Command, A: Command>(_: C.Target.Type, _ id: String, _ command: C, replied: A) -> Decision
-    where A.Target.Event == Event {
+    where C.Refusal == Never, A.Target.Event == Event {
         telling(id, command) { message throws(Failure) in message.replied = FollowUp(try replied.encodedMessage()) }
+    }
+
+    /// The same; this entity gets the command `replied`, or nothing if the receiver refuses.
+    public func tell<C: Command, A: Command>(
+        _: C.Target.Type, _ id: String, _ command: C, replied: A, refused: IgnoredRefusal
+    ) -> Decision where A.Target.Event == Event {
+        telling(id, command) { message throws(Failure) in
+            message.replied = FollowUp(try replied.encodedMessage())
+            message.refused = .ignore
+        }
+    }
+
+    /// Exists for its message. The compiler's own would only say that two types differ.
+    @available(
+        *, unavailable, message: "the receiver can refuse this command: add `refused:` with a command or `.ignore`"
+    )
+    public func tell<C: Command>(_: C.Target.Type, _ id: String, _ command: C, replied: (any Command)? = nil)
+        -> Decision
+    {
+        self
     }
 
     /// The same; this entity gets a command in either case.
@@ -219,6 +246,12 @@ extension Decision {
         decision.problem = problem ?? failure
         return decision
     }
+}
+
+/// The argument of `tell` for a sender that does not need to know of a refusal.
+public enum IgnoredRefusal: Sendable {
+    /// The message ends if the receiver's `decide` throws. It is still parked if it fails in another way.
+    case ignore
 }
 
 /// A decision's actions, in pages that its copies share. With one array, a chain of thousands of `tell` calls would copy
@@ -364,7 +397,7 @@ package final class WorkAnswer: Sendable {
     /// The command that the entity wants for this answer.
     package var followUp: FollowUp? {
         switch order {
-        case .tell(let message): refusalMessage == nil ? message.replied : message.refused
+        case .tell(let message): refusalMessage == nil ? message.replied : message.refusalFollowUp
         case .perform(let effect): refusalMessage == nil ? effect.done : effect.failed
         default: nil
         }

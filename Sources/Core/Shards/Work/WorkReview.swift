@@ -124,7 +124,7 @@ private struct SentCommand {
         case .tell(let message):
             let command = Self(
                 kind: message.kind, entity: message.id, name: message.command, payload: message.payload, isOwn: false)
-            return [command] + own(message.replied, message.refused)
+            return [command] + own(message.replied, message.refusalFollowUp)
         case .perform(let effect): return own(effect.done, effect.failed)
         default: return []
         }
