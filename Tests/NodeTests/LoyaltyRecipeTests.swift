@@ -39,12 +39,14 @@ import Testing
             (orders.timeout, awards.timeout) = (hangLimit, hangLimit)
             let points = awards
             for id in ["a", "b"] { try await orders[id].send(Order.Place()) }
-            try await points["all"].send(Points.Award(points: 10), requestID: "loyalty-a-1")
+            let earlier = try #require(try await orders.changes(as: "loyalty").first { _ in true })
+            try await points["all"].send(Points.Award(points: 10), requestID: earlier.key)
+            // Otherwise the service would wait for that reader.
+            try await node.consumers(timeout: hangLimit).delete("loyalty")
 
             let placed = orders.changes(as: "loyalty", types: ["placed"])
             let loyalty = ConsumerService(placed, acknowledging: .inBatches) { change in
-                let key = "loyalty-\(change.id)-\(change.revision)"
-                try await points["all"].matchingKeyOnly().send(Points.Award(points: 1), requestID: key)
+                try await points["all"].matchingKeyOnly().send(Points.Award(points: 1), requestID: change.key)
             }
             let task = Task { try await loyalty.run() }
             try await wait("the second order's points") { try await points["all"].state().revision >= 2 }

@@ -132,13 +132,14 @@ import Testing
 
     @Test(
         arguments: [
-            (["opened"], [1, 4]), (["opened", "awarded"], [1, nil]), (["awarded"], [nil]), (["closedAndPaid"], [nil]),
+            (["opened"], [1, nil]), (["opened", "paid"], [1, 2, nil]), (["awarded"], [nil]), (["closedAndPaid"], [nil]),
+            ([], [1, 2, nil]),
         ] as [([String], [UInt64?])])
-    func `an older reader stops at a renamed or split event only if it has asked for it`(
+    func `an older reader stops at the first event of a newer version that it would skip or cannot read`(
         types: [String], expected: [UInt64?]
     ) async throws {
         try await run { old, new in
-            try await new["a"].send(New.Record(events: [.opened, .closed, .granted, .opened]))
+            try await new["a"].send(New.Record(events: [.opened, .paid, .granted, .opened]))
             var seen: [UInt64?] = []
             var changes = old.changes(types: types).makeAsyncIterator()
             do {
@@ -207,20 +208,11 @@ import Testing
         }
     }
 
-    @Test func `the name of a split event is rejected, unless a plain reader may have listed its parts`() throws {
-        let log = InMemoryLogHandler()
-        func check(_ types: [String], readsAll: Bool = false) throws {
-            try WantedEvents<New>(types, readsAll: readsAll, logger: Logger(label: "") { _ in log }).checkNames()
-        }
-        let failures = [
-            #expect(throws: Failure.self) { try check(["closedAndPaid"]) },
-            #expect(throws: Failure.self) { try check(["closedAndPaid", "opened"], readsAll: true) },
-        ]
-        #expect(failures.allSatisfy { $0?.code == .malformed && $0?.message.contains("has split it") == true })
-        try check(["awarded", "closed", "paid"])
-        #expect(log.entries.isEmpty)
-        try check(["closedAndPaid", "closed", "paid"])
-        #expect(log.entries.map(\.level) == [.warning])
+    @Test(arguments: [["closedAndPaid"], ["closedAndPaid", "closed", "paid"]])
+    func `the name of a split event is rejected`(types: [String]) throws {
+        let failure = #expect(throws: Failure.self) { try WantedEvents<New>(types).checkNames() }
+        #expect(failure?.code == .malformed && failure?.message.contains("has split it") == true)
+        try WantedEvents<New>(["awarded", "closed", "paid"]).checkNames()
     }
 
     @Test func `a plain reader may name a removed event that resembles a current one`() throws {
@@ -257,8 +249,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [[], ["opened"]])
-    func `an older loop warns once that it can miss what was added`(types: [String]) async throws {
+    @Test(arguments: [[], ["opened", "paid"]])
+    func `an older loop that skips nothing goes on, and warns once that it can miss fields`(types: [String])
+        async throws
+    {
         try await run { old, new in
             try await new["a"].send(New.Record(events: [.opened, .paid, .opened]))
             let log = InMemoryLogHandler()
@@ -268,7 +262,7 @@ import Testing
         }
     }
 
-    @Test func `a service warns once that the parts of a split event share a revision`() async throws {
+    @Test func `each part of a split event has its own key, and the first has that of the whole event`() async throws {
         struct Whole: Entity {
             static let kind = "points"
             static let commands: Commands<Self> = ["close": Close.self]
@@ -285,18 +279,46 @@ import Testing
             var whole = try await node.entities(Whole.self, shards: 1)
             whole.timeout = hangLimit
             for _ in 0..<2 { try await whole["a"].send(Whole.Close()) }
-            let log = InMemoryLogHandler()
-            let seen = Mutex<[UInt64]>([])
-            let consumer = EntityCollection<New>(channel: node, timeout: hangLimit).changes(as: "c")
-            let service = ConsumerService(consumer, logger: Logger(label: "") { _ in log }) { change in
-                seen.withLock { $0.append(change.revision) }
-            }
-            let task = Task { try await service.run() }
-            try await wait("all parts") { seen.withLock { $0.count == 4 } }
-            task.cancel()
-            _ = await task.result
-            #expect(seen.withLock { $0 } == [1, 1, 2, 2] && log.entries.map(\.level) == [.warning])
+            let new = EntityCollection<New>(channel: node, timeout: hangLimit)
+            // Nothing is acknowledged, so each reader begins at the first event.
+            let unsplit = try await keys(of: whole.changes(as: "c"), 2)
+            let parts = try await keys(of: new.changes(as: "c"), 4)
+            #expect(Set(parts).count == 4 && [parts[0], parts[2]] == unsplit)
+            #expect(try await keys(of: new.changes(as: "c", types: ["paid"]), 2) == unsplit)
+            #expect(Set(try await keys(of: new.changes(as: "d"), 4)).isDisjoint(with: parts))
+
+            let plain = try await keys(of: new.changes(), 4)
+            let inside = try #require(try await new.changes().first { _ in true }?.position)
+            #expect(try await keys(of: new.changes(.after(inside)), 3) == Array(plain[1...]))
         }
+    }
+
+    private func keys<E>(of changes: some AsyncSequence<Change<E>, any Error>, _ count: Int) async throws -> [String] {
+        try await changes.prefix(count).reduce(into: []) { $0.append($1.key) }
+    }
+
+    @Test func `a change's key has a fixed length and format, and tells all events apart`() {
+        func keys(id: String = "a", revision: UInt64 = 1, time: Int64 = 7, _ names: String...) -> [String] {
+            let items = names.map { name in
+                FeedItem(
+                    shard: 0,
+                    event: FeedEvent(
+                        entity: Array(id.utf8), revision: revision,
+                        cursor: LogCursor(index: LogIndex(2), term: Term(1)),
+                        event: Array(#"{"\#(name)":{}}"#.utf8), version: 2, requestKey: nil,
+                        recordedAt: WallTime(milliseconds: time)))
+            }
+            let batch = FeedBatch(events: items, position: FeedPosition(history: 1, shards: 1))
+            return Change<New>.read(batch, BatchPositions(batch), WantedEvents([]), as: "c").changes.map(\.key)
+        }
+        // Receivers have stored such keys, so a release with other ones would repeat steps.
+        #expect(keys("opened") == ["192d8c021501fd3407c116a9cfa617a2"])
+        // A node has split the first event.
+        let all = [
+            keys("closed", "paid"), keys(id: String(repeating: "a", count: 512), "paid"), keys(revision: 2, "paid"),
+            keys(time: 8, "paid"),
+        ].flatMap { $0 }
+        #expect(Set(all).count == 5 && all.allSatisfy { $0.utf8.count == 32 } && all[0] == keys("opened")[0])
     }
 
     enum Reader: CaseIterable { case loop, sharedLoop, service, sharedService }

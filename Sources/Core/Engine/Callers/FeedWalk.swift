@@ -9,6 +9,8 @@ internal import HoldfastShards
 public struct FeedWalk {
     /// The names of the wanted events in `form`; empty for all.
     private let types: Set<String>
+    /// `types` does not apply to the events of newer code, because only the reader may decide to pass over those.
+    private let readerVersion: UInt32
     private let hasErasures: Bool
     private let form: EventUpcaster?
     private let limit: Int
@@ -31,6 +33,7 @@ public struct FeedWalk {
         let named = Set(selection.types).subtracting([FeedEvent.erased])
         // A reader that is older than `form` must not miss the events that have been renamed since.
         types = form.map { $0.successors(of: named, knownTo: selection.readerVersion) ?? [] } ?? named
+        readerVersion = selection.readerVersion ?? .max
         hasErasures = selection.types.contains(FeedEvent.erased)
         limit = Int(min(selection.limit, EventSelection.limitMax))
         self.cursor = cursor
@@ -65,7 +68,7 @@ public struct FeedWalk {
             let event = element.withoutSpace
             if let form, version < form.version {
                 guard add(Array(event), number, of: record, end, version, as: form) else { return false }
-            } else if isWanted(event), !add(event, number, of: record, end) {
+            } else if isWanted(event, of: version), !add(event, number, of: record, end) {
                 return false
             }
             number += 1
@@ -81,7 +84,7 @@ public struct FeedWalk {
         guard number >= Int(cursor.passed) else { return true }
         let parts: [[UInt8]]
         do throws(JSONError) {
-            parts = try form.read(event, of: version).filter { $0.withUnsafeBytes(isWanted) }
+            parts = try form.read(event, of: version).filter { $0.withUnsafeBytes { isWanted($0, of: form.version) } }
         } catch {
             // An upcast has failed, so today's name is unknown. The reader gets the stored event if it may be meant.
             let name = JSONText(checked: event).onlyMember?.key
@@ -94,8 +97,9 @@ public struct FeedWalk {
         return true
     }
 
-    private func isWanted(_ event: UnsafeRawBufferPointer) -> Bool {
-        types.isEmpty || JSONText(checked: Array(event)).onlyMember.map { types.contains($0.key) } ?? false
+    private func isWanted(_ event: UnsafeRawBufferPointer, of version: UInt32) -> Bool {
+        types.isEmpty || version > readerVersion
+            || JSONText(checked: Array(event)).onlyMember.map { types.contains($0.key) } ?? false
     }
 
     private mutating func add(

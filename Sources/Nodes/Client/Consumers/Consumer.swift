@@ -97,8 +97,8 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
         let session = try await retrying {
             try await ReaderSession(table, name: name, kind: E.kind, from: start, isShared: isShared, policy: policy)
         }
-        return ConsumerReader(session, types: wanted.stored) { [wanted] batch, positions in
-            let (changes, failure) = Change<E>.read(batch, positions, wanted)
+        return ConsumerReader(session, types: wanted.stored) { [wanted, name] batch, positions in
+            let (changes, failure) = Change<E>.read(batch, positions, wanted, as: name)
             return (changes, changes.map { ReaderState.Item(place: EventPlace($0), events: $0.eventsDone) }, failure)
         }
     }

@@ -33,7 +33,7 @@ package struct ConsumerReader<Element> {
     package var onOutage: (Failure?) -> Void = { _ in }
 
     /// The elements of the last batch.
-    private(set) var elements: [Element] = []
+    private var elements: [Element] = []
     private var follower: Follower<KindFeed>?
     private var watcher: (start: FeedPosition, follower: Follower<KindFeed>)?
 

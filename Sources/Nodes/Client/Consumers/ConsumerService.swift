@@ -26,8 +26,9 @@ public import ServiceLifecycle
 /// process with newer code. That also holds if `types` does not name the event, so the service receives all events of
 /// the kind, and filters them itself.
 ///
-/// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
-/// effect once, even if another version of the handler gets the change again.
+/// If the handler sends a command, pass ``Change/key`` as its `requestID` and use
+/// ``EntityReference/matchingKeyOnly()``. It then takes effect once, even if another version of the handler gets the
+/// change again.
 public struct ConsumerService<E: Entity>: Service {
     /// When a service acknowledges the changes that its handler has processed.
     public struct Acknowledging: Hashable, Sendable {
@@ -43,7 +44,6 @@ public struct ConsumerService<E: Entity>: Service {
     private let consumer: Consumer<E>
     private let logger: Logger
     private let handler: @Sendable (Change<E>) async throws -> Void
-    private let splitWarning = FirstTime()
     var policy: ReaderState.Policy
 
     /// Creates a service.
@@ -143,10 +143,7 @@ public struct ConsumerService<E: Entity>: Service {
     private func takeTurn(of reader: inout ConsumerReader<Change<E>>) async throws -> Bool {
         switch try await reader.next() {
         case .delivery(let changes):
-            for index in changes.indices {
-                if index > 0 { warnIfParts(reader.elements[index - 1], changes[index]) }
-                try await handle(changes[index])
-            }
+            for change in changes { try await handle(change) }
             reader.session.markProcessed()
         case .paused: logger.notice("the consumer is paused", metadata: ["consumer": "\(consumer.name)"])
         case .nothing: break
@@ -198,20 +195,6 @@ public struct ConsumerService<E: Entity>: Service {
                 "advice": "\(advice)",
             ])
         return true
-    }
-
-    /// A batch has all parts of a split event or none.
-    private func warnIfParts(_ previous: Change<E>, _ change: Change<E>) {
-        guard previous.revision == change.revision, previous.id == change.id, splitWarning.isFirst() else { return }
-        let advice =
-            "Commands to one entity need different keys. Keep the key of the command that the old handler sent, and "
-            + "add a suffix to the others"
-        logger.warning(
-            "the handler gets several parts of a split event, which have the same revision",
-            metadata: [
-                "consumer": "\(consumer.name)", "entity": "\(change.id)", "revision": "\(change.revision)",
-                "advice": "\(advice)",
-            ])
     }
 
     /// Keeps a handler's own `Failure` apart from those of the feed.

@@ -25,6 +25,26 @@ public struct Change<E: Entity>: Sendable {
         progress.map { $0.batch.position(behind: $0.events, in: shard.number, partialEntry) }
     }
 
+    /// An idempotency key for the step that handles this change: 32 hexadecimal digits, which are the same whenever
+    /// the change is delivered again. Add a suffix for each further command to the same entity.
+    ///
+    /// Each part of a split event has its own key, and the first one that the reader gets has the key of the unsplit
+    /// event. Each consumer has other keys, whereas all readers without a name have the same ones.
+    public var key: String {
+        // Keys are stored, so these bytes must never change. The time tells apart two events of one revision, of which
+        // a restore or recovery has undone the first.
+        var bytes = ByteWriter(reserving: 128)
+        for text in [consumer, E.kind, id] { bytes.writeLong(Array(text.utf8)) }
+        bytes.write(revision)
+        bytes.write(recordedAt.milliseconds)
+        bytes.write(part)
+        return hexadecimal(SipHash.hash(0, bytes.bytes)) + hexadecimal(SipHash.hash(1, bytes.bytes))
+    }
+
+    /// The name of the consumer that has delivered it; empty for other readers.
+    fileprivate var consumer = ""
+    /// How many parts of the same stored event the reader gets before this one.
+    package var part: UInt32 = 0
     /// The change's batch, and how many of its events are processed after this change.
     fileprivate var progress: (batch: BatchPositions, events: Int)?
     /// What is delivered of its entry with this change.
@@ -40,9 +60,9 @@ public struct Change<E: Entity>: Sendable {
 ///
 /// The cluster stores nothing for the reader, which can therefore be slow or pause for a day. Waits for as long as
 /// the cluster is unreachable. Throws `FeedError` if the events at a position are trimmed or it belongs to another
-/// history, and `Failure` for an event that this program cannot read. It can also throw `Failure` if `types` names no
-/// current event, because of a misspelling or a split. Either has the code `.closed` once the node or client has been
-/// shut down.
+/// history. Throws `Failure` for an event that this program cannot read, or that `types` would skip although a newer
+/// version has written it, and for a name in `types` that is misspelt or has been split. Either has the code `.closed`
+/// once the node or client has been shut down.
 public struct Changes<E: Entity>: AsyncSequence, Sendable {
     /// The type of the changes.
     public typealias Element = Change<E>
@@ -114,9 +134,9 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
 
 extension Change {
     /// A batch's changes with their positions, up to the first event that cannot be read.
-    static func read(_ batch: FeedBatch, _ positions: BatchPositions, _ wanted: WantedEvents<E>) -> (
-        changes: [Change<E>], failure: HoldfastEntities.Failure?
-    ) {
+    static func read(
+        _ batch: FeedBatch, _ positions: BatchPositions, _ wanted: WantedEvents<E>, as consumer: String = ""
+    ) -> (changes: [Change<E>], failure: HoldfastEntities.Failure?) {
         let coder = JSONCoder<E.Event>()
         var changes: [Change<E>] = []
         changes.reserveCapacity(batch.events.count)
@@ -130,8 +150,10 @@ extension Change {
                 try read(item, by: coder, wanted) { change in
                     parts += 1
                     guard parts > deliveredParts else { return }
+                    var change = change
+                    (change.consumer, change.part) = (consumer, parts - 1)
+                    change.partialEntry = PartialEntry(through: item.event, parts: parts)
                     changes.append(change)
-                    changes[changes.count - 1].partialEntry = PartialEntry(through: item.event, parts: parts)
                 }
             } catch {
                 changes.removeSubrange(first...)

@@ -42,7 +42,7 @@ package struct FeedItem: Sendable {
     /// own cursor, which lies after all events of its entry, even if the page ends before some of them.
     var through: LogCursor?
 
-    func isPart(ofSameEventAs other: FeedItem) -> Bool {
+    package func isPart(ofSameEventAs other: FeedItem) -> Bool {
         shard == other.shard && event.cursor == other.event.cursor && event.revision == other.event.revision
     }
 }

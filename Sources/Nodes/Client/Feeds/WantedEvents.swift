@@ -8,8 +8,8 @@ internal import Synchronization
 /// A filter by the names that events have in the reader's program. They may be stored under older names, and the nodes
 /// may run an older program. So the request has all possible names, and the response is filtered again.
 ///
-/// A reader cannot know what a newer version means by an event. It therefore passes over such an event only if it has
-/// requested that name itself, and otherwise stops there. A service stops at every such event.
+/// A reader cannot know what a newer version means by an event. It therefore never passes over such an event, which
+/// the nodes send whatever its name is, but stops there. A service stops at such an event even if it wants it.
 package struct WantedEvents<E: Entity>: Sendable {
     let given: [String]
     let readsAll: Bool
@@ -49,11 +49,6 @@ package struct WantedEvents<E: Entity>: Sendable {
         let all = E.upcasts.stored(as: names)
         isFilteredByNodes = !readsAll && all == names
         if !readsAll { stored = all.sorted() + [EventSelection.type(forReaderOf: E.versionNumber)] }
-        if let split, !isSplitRejected {
-            warn(
-                "an event in `types` has been split, and the reader gets only those of its parts that `types` names",
-                ["kind": "\(E.kind)", "event": "\(split)"])
-        }
     }
 
     private func warn(_ message: Logger.Message, _ metadata: Logger.Metadata) {
@@ -67,11 +62,8 @@ package struct WantedEvents<E: Entity>: Sendable {
         (E.self as? any SteadyEntity.Type)?.eventNames ?? Schema.keys(of: E.Event.self)
     }
 
-    /// The other names may be those of the parts. Such a filter can be right, so only a service rejects it.
-    private var isSplitRejected: Bool { readsAll || names?.isDisjoint(with: Self.currentNames) == true }
-
-    /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split. If a
-    ///   program may be right to pass that name, the reader only gets a warning.
+    /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split. If it
+    ///   may be that of a removed event, a plain reader only gets a warning.
     func checkNames() throws(Failure) {
         if given.contains(FeedEvent.erased), warnings.isFirst(FeedEvent.erased) {
             let advice = "Read them over HTTP or with `holdfast events follow`, or use a read model"
@@ -80,7 +72,7 @@ package struct WantedEvents<E: Entity>: Sendable {
                 ["kind": "\(E.kind)", "advice": "\(advice)"])
         }
         guard let names else { return }
-        if let split, isSplitRejected {
+        if let split {
             throw Failure(
                 .malformed,
                 "no event is named “\(split)” any more, because an upcast has split it: replace it in `types` by the "
@@ -101,9 +93,8 @@ package struct WantedEvents<E: Entity>: Sendable {
         }
     }
 
-    /// A newer version may have added events, or fields that change what a known event means. A reader that goes on
-    /// misses them for good, so a service stops. Other readers only get a warning, because existing programs
-    /// rely on them to go on.
+    /// A newer version may have added fields that change what a known event means, so a service leaves the event to
+    /// newer code. Other readers have no such successor, and get the fields that they know.
     /// - Throws: `.unreadableReply` if the reader must leave the event to newer code.
     func checkVersion(of event: FeedEvent) throws(Failure) {
         guard event.version > E.versionNumber, !event.entity.isEmpty else { return }
@@ -115,7 +106,7 @@ package struct WantedEvents<E: Entity>: Sendable {
         }
         guard warnings.isFirst() else { return }
         warn(
-            "the nodes run a newer version of the kind, and this reader can miss any event or field that it has added",
+            "the nodes run a newer version of the kind, and this reader can miss any field that it has added",
             ["kind": "\(E.kind)", "version": "\(event.version)"])
     }
 
@@ -138,7 +129,7 @@ package struct WantedEvents<E: Entity>: Sendable {
         guard let names else { return true }
         let name = JSONText(checked: event).onlyMember?.key ?? ""
         if names.contains(name) { return true }
-        guard version > E.versionNumber, !stored.contains(name) else { return false }
+        guard version > E.versionNumber else { return false }
         throw JSONError(
             .invalidValue,
             "it is named “\(name)” in version \(version), which may have renamed, split or added to the requested "
