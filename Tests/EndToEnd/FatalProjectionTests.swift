@@ -59,7 +59,7 @@ extension EndToEnd {
                 try #require(ids.count == 3)
 
                 let directory = "\(stage.folder)/models"
-                let projection = Projection("numbers") { _ in }.following(Fragile.self) { _, _ in }
+                let projection = Projection("numbers") { _ in }.following(Fragile.self, erased: .keepRows) { _, _ in }
                 let models = ReadModels([projection], in: directory)
                 node.kill()
                 _ = await node.waitForExit()

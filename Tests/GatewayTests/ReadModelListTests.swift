@@ -16,6 +16,7 @@ import Testing
         func standings() -> [ReadModelStanding] { given }
         func rebuild(_ name: String) throws { if name == "new" { throw Failure(.unavailable, "no file yet") } }
         func skip(_ name: String) -> [ReadModelStanding.Stop] { given.first { $0.name == name }?.stops ?? [] }
+        func accept(_ name: String) -> Bool { false }
     }
 
     @Test func `read models are listed with what is wrong, and can be rebuilt and unblocked`() async throws {

@@ -159,7 +159,7 @@ import Testing
             ) { _ in
                 isFollowing.store(true, ordering: .relaxed)
             }
-            let task = Task { try await follower.run() }
+            let task = Task { try await follower.run(isEnding: false, failsIfTrimmed: false) }
             try await wait("the first read") { isFollowing.load(ordering: .relaxed) }
             stale.isCutOff.store(true, ordering: .relaxed)
             for _ in 0..<3 { try await counters["a"].send(Counter.Increment(by: 1)) }

@@ -61,7 +61,7 @@ extension Projection {
     static let sums = Projection("sums") { database in
         try database.execute(sql: "CREATE TABLE sums(id TEXT PRIMARY KEY, sum INTEGER NOT NULL)")
     }
-    .following(Counter.self, apply: add)
+    .following(Counter.self, erased: .keepRows, apply: add)
 
     static func add(_ change: Change<Counter>, _ database: Database) throws {
         guard case .incremented(let amount) = change.event else { return }

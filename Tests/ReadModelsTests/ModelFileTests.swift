@@ -20,6 +20,49 @@ import Testing
         try ModelFile("\(folder.path)/\(name)", for: projection)
     }
 
+    @Test func `only the owner may read the files, until an operator changes that`() async throws {
+        let storage = ModelFolder(path: "\(folder.path)/sums.db", projection: .sums)
+        let paths = ["", "-wal", "-shm", ".lock"].map { storage.path + $0 }
+        func modes(_ paths: [String]) throws -> Set<Int?> {
+            Set(try paths.map { try FileManager.default.attributesOfItem(atPath: $0)[.posixPermissions] as? Int })
+        }
+        let reader: DatabaseQueue
+        do {
+            let (file, rebuild) = (try #require(try storage.open()), try storage.openForRebuild())
+            #expect(try modes(paths + [rebuild.path, rebuild.path + "-wal"]) == [0o600])
+            // Keeps the write-ahead log.
+            reader = file.writer
+        }
+        for path in paths { chmod(path, 0o644) }
+        try #require(try storage.open()).close()
+        #expect(try modes(paths) == [0o644])
+
+        // As release 0.11 has left it.
+        try await reader.write { try $0.execute(sql: "ALTER TABLE holdfast_model DROP COLUMN upcasts") }
+        try #require(try storage.open()).close()
+        #expect(try modes(paths) == [0o600])
+        try reader.close()
+    }
+
+    @Test func `the parts of an event that a node has split have different keys`() async throws {
+        let keys = Mutex<[String]>([])
+        let projection = Projection("keys") { _ in }.following(Counter.self, erased: .keepRows) { change, _ in
+            keys.withLock { $0.append(change.key) }
+        }
+        let (start, whole) = feed.batches[0]
+        var split = whole
+        split.events.insert(whole.events[0], at: 1)
+        for (name, batch) in [("split.db", split), ("whole.db", whole)] {
+            let file = try open(name, projection)
+            _ = try await file.position(of: "counter", from: start)
+            _ = try await file.write(batch, from: start, by: projection.sources[0], retried: [])
+        }
+        var parts = keys.withLock { Array($0.prefix(split.events.count)) }
+        #expect(Set(parts).count == parts.count)
+        parts.remove(at: 1)
+        #expect(parts == keys.withLock { Array($0.suffix(whole.events.count)) })
+    }
+
     /// Copies the files at that moment, which is what a kill would leave.
     @Test func `each change counts once, whatever statement the writer is killed at`() async throws {
         let file = try open()
@@ -77,7 +120,8 @@ import Testing
 
     /// Throws at the third event of an entity in the second of three shards, which is the first event of an entry.
     private func fragile(until isMended: @escaping @Sendable () -> Bool = { false }) -> Projection {
-        Projection("sums", makeTables: Projection.sums.makeTables).following(Counter.self) { change, database in
+        Projection("sums", makeTables: Projection.sums.makeTables).following(Counter.self, erased: .keepRows) {
+            change, database in
             try Projection.add(change, database)
             if change.id == "e11", change.revision == 3, !isMended() { throw Broken() }
         }
@@ -124,7 +168,9 @@ import Testing
     }
 
     @Test func `a full disk is not blamed on a change`() async throws {
-        let projection = Projection("sums", makeTables: Projection.sums.makeTables).following(Counter.self) { _, _ in
+        let projection = Projection("sums", makeTables: Projection.sums.makeTables).following(
+            Counter.self, erased: .keepRows
+        ) { _, _ in
             throw DatabaseError(resultCode: .SQLITE_FULL)
         }
         let file = try open()

@@ -8,7 +8,7 @@ extension PostgreSQLTests {
         let increments = PostgreSQLProjection("increments") { database in
             try database.execute("CREATE TABLE amounts(id text, amount bigint)")
         }
-        .following(Counter.self) { change, database in
+        .following(Counter.self, erased: { try $0.deleteRows(of: "amounts", in: $1) }) { change, database in
             guard case .incremented(let amount) = change.event else { return }
             try database.execute("INSERT INTO amounts VALUES ($1, $2)", change.id, amount)
         }

@@ -12,7 +12,7 @@ import Testing
 
 extension PostgreSQLProjection {
     fileprivate static let sums = PostgreSQLProjection("sums", makeTables: makeTables).following(
-        Counter.self, apply: add)
+        Counter.self, erased: .keepRows, apply: add)
 
     fileprivate static let makeTables: @Sendable (PostgreSQLDatabase) throws -> Void = {
         try $0.execute("CREATE TABLE sums(id text PRIMARY KEY, sum bigint NOT NULL)")
@@ -76,8 +76,9 @@ struct PostgreSQLTests {
         let feed = MadeUpFeed(batches: 6)
         let calls = Mutex(0)
         let losses = Mutex(0)
-        let fragile = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(Counter.self)
-        {
+        let fragile = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(
+            Counter.self, erased: .keepRows
+        ) {
             change, database in
             try PostgreSQLProjection.add(change, database)
             // A prime number, so that over all attempts every place is reached.
@@ -110,7 +111,7 @@ struct PostgreSQLTests {
             try database.execute(
                 "CREATE TABLE sums(id text PRIMARY KEY, sum bigint NOT NULL CHECK (id <> 'e11' OR sum < 4))")
         }
-        .following(Counter.self, apply: PostgreSQLProjection.add)
+        .following(Counter.self, erased: .keepRows, apply: PostgreSQLProjection.add)
         let store = try await open("sums", strict)
         _ = try await store.position(of: "counter", from: feed.beginning)
         let (start, batch) = feed.batches[0]
@@ -140,8 +141,9 @@ struct PostgreSQLTests {
     {
         let feed = MadeUpFeed(batches: 1)
         let caught = Mutex<[String]>([])
-        let careless = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(Counter.self)
-        { change, database in
+        let careless = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(
+            Counter.self, erased: .keepRows
+        ) { change, database in
             try PostgreSQLProjection.add(change, database)
             guard change.id == "e11", change.revision == 3 else { return }
             if care == .savepoint { try database.execute("SAVEPOINT before") }
@@ -174,7 +176,7 @@ struct PostgreSQLTests {
             try PostgreSQLProjection.makeTables(database)
             try? database.execute("CREATE EXTENSION no_such_thing")
         }
-        .following(Counter.self, apply: PostgreSQLProjection.add)
+        .following(Counter.self, erased: .keepRows, apply: PostgreSQLProjection.add)
         let error = await #expect(throws: PostgreSQLError.self) { try await open("sums", careless) }
         #expect(error?.message.contains("no_such_thing") == true, "\(error as Any)")
         // Who reads may do without.
@@ -189,7 +191,9 @@ struct PostgreSQLTests {
         }
         admin.close()
         let feed = MadeUpFeed(batches: 1)
-        let slow = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(Counter.self) {
+        let slow = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(
+            Counter.self, erased: .keepRows
+        ) {
             change, database in
             try PostgreSQLProjection.add(change, database)
             guard change.id == "e11", change.revision == 1 else { return }
@@ -387,7 +391,7 @@ struct PostgreSQLTests {
                     """)
             }
             let doubled = PostgreSQLProjection("sums", version: 2, makeTables: PostgreSQLProjection.makeTables)
-                .following(Counter.self) { change, database in
+                .following(Counter.self, erased: .keepRows) { change, database in
                     try PostgreSQLProjection.add(change, database)
                     try PostgreSQLProjection.add(change, database)
                 }
@@ -441,7 +445,7 @@ struct PostgreSQLTests {
     private struct Broken: Error {}
 
     private static let fragile = PostgreSQLProjection("sums", makeTables: PostgreSQLProjection.makeTables).following(
-        Counter.self
+        Counter.self, erased: .keepRows
     ) { change, database in
         if change.id == "a", change.revision == 2 { throw Broken() }
         try PostgreSQLProjection.add(change, database)

@@ -124,8 +124,9 @@ import Testing
             try await running(model) { try await model.wait(for: receipt) }
 
             let mayGoOn = Mutex(false)
-            let doubled = Projection("sums", version: 2, makeTables: Projection.sums.makeTables).following(Counter.self)
-            { change, database in
+            let doubled = Projection("sums", version: 2, makeTables: Projection.sums.makeTables).following(
+                Counter.self, erased: .keepRows
+            ) { change, database in
                 try Projection.add(change, database)
                 try Projection.add(change, database)
                 if change.id == "c0", !mayGoOn.withLock({ $0 }) { throw DatabaseError(resultCode: .SQLITE_BUSY) }
@@ -183,7 +184,9 @@ import Testing
     {
         try await folder.withNode { node, counters in
             let isMended = Mutex(false)
-            let fragile = Projection("sums", makeTables: Projection.sums.makeTables).following(Counter.self) {
+            let fragile = Projection("sums", makeTables: Projection.sums.makeTables).following(
+                Counter.self, erased: .keepRows
+            ) {
                 change, database in
                 if change.id == "a", change.revision == 2, !isMended.withLock({ $0 }) { throw Broken() }
                 try Projection.add(change, database)
@@ -242,7 +245,7 @@ import Testing
         try await folder.withNode { node, _ in
             let receipt = try await node.entities(Crane.self, shards: 1)["a"].send(Crane.Lift())
             let lifts = Projection("lifts") { try $0.execute(sql: "CREATE TABLE lifts(revision INTEGER)") }
-                .following(Crane.self) { change, database in
+                .following(Crane.self, erased: .keepRows) { change, database in
                     guard change.revision == 3 else { throw Broken() }
                     try database.execute(sql: "INSERT INTO lifts VALUES (?)", arguments: [change.revision])
                 }
@@ -279,14 +282,15 @@ import Testing
         try await folder.withNode { node, _ in
             let receipt = try await node.entities(Lamp.self, shards: 1)["a"].send(Lamp.Dim())
             let (log, lamps) = (Log(), Projection("lamps") { _ in })
-            let old = try ReadModel(lamps.following(OldLamp.self) { _, _ in }, in: models, of: node, logger: log.logger)
+            let old = try ReadModel(
+                lamps.following(OldLamp.self, erased: .keepRows) { _, _ in }, in: models, of: node, logger: log.logger)
             try await running(old) {
                 try await wait("it waits") { !log.lines.isEmpty && node.monitor.models.withLock { !$0.isEmpty } }
                 #expect(
                     log.lines == ["the read model waits at an event of a newer version until this program is upgraded"])
                 #expect(node.monitor.models.withLock { $0.values.compactMap(\.error) }.isEmpty)
             }
-            let new = try ReadModel(lamps.following(Lamp.self) { _, _ in }, in: models, of: node)
+            let new = try ReadModel(lamps.following(Lamp.self, erased: .keepRows) { _, _ in }, in: models, of: node)
             try await running(new) { try await new.wait(for: receipt) }
         }
     }
@@ -294,8 +298,8 @@ import Testing
     @Test func `a projection that cannot be used is refused`() async throws {
         try await folder.withNode { node, _ in
             for flawed in [
-                Projection("x") { _ in }, .sums.following(Counter.self) { _, _ in },
-                Projection("a/b") { _ in }.following(Counter.self) { _, _ in },
+                Projection("x") { _ in }, .sums.following(Counter.self, erased: .keepRows) { _, _ in },
+                Projection("a/b") { _ in }.following(Counter.self, erased: .keepRows) { _, _ in },
             ] {
                 #expect(throws: Failure.self) { try ReadModel(flawed, in: models, of: node) }
             }

@@ -9,7 +9,9 @@ import Testing
     @Test func `a route finds the read model of its projection, and no other`() async throws {
         let folder = try TestFolder()
         try await folder.withNode { (node, _) async throws in
-            let projections = ["a", "b"].map { Projection($0) { _ in }.following(Counter.self) { _, _ in } }
+            let projections = ["a", "b"].map {
+                Projection($0) { _ in }.following(Counter.self, erased: .keepRows) { _, _ in }
+            }
             let models = ReadModels(projections, in: folder.path)
             let request = HTTPRoute.Request(
                 cluster: node, timeout: .seconds(1), caller: nil, parameters: [:], query: [:], body: [],

@@ -267,7 +267,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'an error has stopped the updates of a read model'
-          runbook: 'Fix the error in the projection''s code or in its database. To continue past an event that fails, run `holdfast projection skip NAME`, which leaves that event out of the rows. To build the read model again from the first event, run `holdfast projection rebuild NAME`. A rebuild is always needed after a restore. Neither command helps if trimming has deleted events that the read model needs.'
+          runbook: 'Fix the error in the projection''s code or in its database. To continue past an event that fails, run `holdfast projection skip NAME`, which leaves that event out of the rows. To build the read model again from the first event, run `holdfast projection rebuild NAME`. A rebuild is always needed after a restore. Neither command helps if trimming has deleted events that the read model needs. If new upcasts have stopped it, convert its rows and run `holdfast projection accept NAME`. Rows that you have not converted then mix two meanings of an event.'
       - alert: HoldfastDown
         expr: '(group by (job, namespace) (last_over_time(holdfast_replicas[1d])) unless on (job, namespace) up == 1) or (max by (job, namespace) (max_over_time(up{job=~".*holdfast.*"}[1d])) == 0 and on (job, namespace) up{job=~".*holdfast.*"}) or (absent(up{job=~".*holdfast.*"}) unless on () last_over_time(holdfast_replicas[1d]))'
         for: 1m

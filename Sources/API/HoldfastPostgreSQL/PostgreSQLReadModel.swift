@@ -9,7 +9,7 @@ public import ServiceLifecycle
 /// let balances = PostgreSQLProjection("balances") { database in
 ///     try database.execute("CREATE TABLE balances(id text PRIMARY KEY, cents bigint NOT NULL)")
 /// }
-/// .following(BankAccount.self) { change, database in
+/// .following(BankAccount.self, erased: { try $0.deleteRows(of: "balances", in: $1) }) { change, database in
 ///     guard case .deposited(let cents) = change.event else { return }
 ///     try database.execute(
 ///         "INSERT INTO balances AS old VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET cents = old.cents + $2", change.id, cents)
@@ -42,16 +42,28 @@ public struct PostgreSQLProjection: Sendable {
     /// Returns the projection with another kind to follow.
     ///
     /// - Parameters:
-    ///   - erased: deletes an erased entity's rows; without it they stay. The same rules apply as to `apply`.
+    ///   - erased: deletes an erased entity's rows. The same rules apply as to `apply`.
     ///   - apply: writes the change to the rows and has no other effects: it runs in one transaction with the read
     ///     model's position, and runs again if that is rolled back. If it throws or PostgreSQL reports an error, the
     ///     changes of that shard stop there, and the log names the change.
     public func following<E: Entity>(
-        _: E.Type, erased: (@Sendable (_ entity: ErasedID, _ database: PostgreSQLDatabase) throws -> Void)? = nil,
+        _: E.Type, erased: @escaping @Sendable (_ entity: ErasedID, _ database: PostgreSQLDatabase) throws -> Void,
         apply: @escaping @Sendable (_ change: Change<E>, _ database: PostgreSQLDatabase) throws -> Void
     ) -> PostgreSQLProjection {
+        adding(RowSource(E.self, erased: erased, apply: apply))
+    }
+
+    /// The same for rows that stay when an entity is erased.
+    public func following<E: Entity>(
+        _: E.Type, erased: KeptRows,
+        apply: @escaping @Sendable (_ change: Change<E>, _ database: PostgreSQLDatabase) throws -> Void
+    ) -> PostgreSQLProjection {
+        adding(RowSource(E.self, erased: nil, apply: apply))
+    }
+
+    private func adding(_ source: RowSource<PostgreSQLDatabase>) -> PostgreSQLProjection {
         var projection = self
-        projection.sources.append(RowSource(E.self, erased: erased, apply: apply))
+        projection.sources.append(source)
         return projection
     }
 
@@ -145,8 +157,8 @@ extension HTTPRoute.Request {
     }
 }
 
-/// The PostgreSQL read models that a program runs beside its nodes, and manages with `projection list`, `rebuild` and
-/// `skip`.
+/// The PostgreSQL read models that a program runs beside its nodes, and manages with the command
+/// `projection`.
 ///
 /// ```swift
 /// let models = PostgreSQLReadModels([balances], in: "postgresql://localhost/shop")
@@ -175,7 +187,9 @@ public struct PostgreSQLReadModels: ReadModelSet {
             var status = ReadModelStanding(
                 name: projection.name, path: "schema \(projection.name)", kinds: projection.sources.map(\.kind))
             do {
-                status = try await reader(projection.name).read { [status] in try $0.status(from: status) }
+                status = try await reader(projection.name).read { [status] in
+                    try $0.status(from: status, for: projection.sources)
+                }
                 if status.isRebuilt(by: projection.version) {
                     status.stops = status.stops.adding(await inRebuild(of: projection.name) { try $0.stops() })
                 }
@@ -196,6 +210,11 @@ public struct PostgreSQLReadModels: ReadModelSet {
     public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
         try await reader(name).run { database in try database.transact { try $0.skipStops() } }
             .adding(await inRebuild(of: name) { try $0.skipStops() })
+    }
+
+    /// Lets a read model continue with rows that were made without the current upcasts, and cannot be rebuilt.
+    public func accept(_ name: String) async throws -> Bool {
+        try await reader(name).run { database in try database.transact { try $0.acceptRows() } }
     }
 
     /// Returns nothing if there is no rebuild. Its schema comes and goes at any time, so an error means the same.

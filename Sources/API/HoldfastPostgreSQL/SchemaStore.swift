@@ -46,6 +46,7 @@ struct SchemaStore: RowStore {
             try projection.makeTables(database)
         }
         guard let model = try database.model() else { throw ModelFault.foreign("the schema \(schema)") }
+        _ = try database.upgradeModelTables()
         return model
     }
 

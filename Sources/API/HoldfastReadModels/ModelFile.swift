@@ -2,6 +2,16 @@ internal import Foundation
 package import GRDB
 internal import HoldfastNode
 
+/// The rows are copies of entities' data, so only their owner may read them.
+private let privateMode: mode_t = 0o600
+
+/// SQLite would follow the umask, but gives its other files the mode of this one. It reports any error itself.
+private func createPrivateFile(_ path: String) {
+    // Closing an existing file would release SQLite's locks on it.
+    let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, privateMode)
+    if descriptor >= 0 { close(descriptor) }
+}
+
 /// The SQLite file of a read model: the author's tables, and their position in each kind's feed.
 struct ModelFile: RowStore {
     let path: String
@@ -22,6 +32,7 @@ struct ModelFile: RowStore {
         configuration.journalMode = .wal
         configuration.busyMode = .timeout(5)
         configuration.label = "holdfast.\(projection.name)"
+        createPrivateFile(path)
         writer = try DatabaseQueue(path: path, configuration: configuration)
         self.path = path
         (build, version) = try writer.write { database -> (build: String, version: Int) in
@@ -34,6 +45,10 @@ struct ModelFile: RowStore {
                 try projection.makeTables(database)
             }
             guard let model = try database.model() else { throw ModelFault.foreign(path) }
+            // Only once, so that an operator can let others read the file.
+            if try database.upgradeModelTables() {
+                for suffix in ["", "-wal", "-shm", ".lock"] { chmod(path + suffix, privateMode) }
+            }
             return model
         }
         identity = FileIdentity(path)
@@ -148,7 +163,7 @@ final class WriterLock: Sendable {
     /// - Returns: nil while another writer has it.
     /// - Throws: if the file cannot be created.
     static func acquire(_ path: String) throws -> WriterLock? {
-        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, privateMode)
         guard descriptor >= 0 else { throw ModelFault.notMade(path, String(cString: strerror(errno))) }
         let lock = WriterLock(descriptor)
         // If the file system does not support locks, go on without.

@@ -9,7 +9,7 @@ public import HoldfastNode
 /// let balances = Projection("balances", version: 1) { database in
 ///     try database.execute(sql: "CREATE TABLE balances(id TEXT PRIMARY KEY, cents INTEGER NOT NULL)")
 /// }
-/// .following(BankAccount.self) { change, database in
+/// .following(BankAccount.self, erased: { try $0.deleteRows(of: "balances", in: $1) }) { change, database in
 ///     guard case .deposited(let cents) = change.event else { return }
 ///     try database.cachedStatement(sql: "INSERT INTO balances VALUES (?1, ?2) ON CONFLICT DO UPDATE SET cents = cents + ?2")
 ///         .execute(arguments: [change.id, cents])
@@ -39,15 +39,27 @@ public struct Projection: Sendable {
     /// Adds a kind to follow.
     ///
     /// - Parameters:
-    ///   - erased: deletes an erased entity's rows; by default they stay. Runs like `apply`.
+    ///   - erased: deletes an erased entity's rows. Runs like `apply`.
     ///   - apply: applies a change to the rows. Do nothing else in it: it runs in a transaction with the position, and
     ///     runs again if that is rolled back. If it throws, the change's shard waits, and the log names the change.
     public func following<E: Entity>(
-        _: E.Type, erased: (@Sendable (_ entity: ErasedID, _ database: Database) throws -> Void)? = nil,
+        _: E.Type, erased: @escaping @Sendable (_ entity: ErasedID, _ database: Database) throws -> Void,
         apply: @escaping @Sendable (_ change: Change<E>, _ database: Database) throws -> Void
     ) -> Projection {
+        adding(RowSource(E.self, erased: erased, apply: apply))
+    }
+
+    /// The same for rows that stay when an entity is erased.
+    public func following<E: Entity>(
+        _: E.Type, erased: KeptRows,
+        apply: @escaping @Sendable (_ change: Change<E>, _ database: Database) throws -> Void
+    ) -> Projection {
+        adding(RowSource(E.self, erased: nil, apply: apply))
+    }
+
+    private func adding(_ source: RowSource<Database>) -> Projection {
         var projection = self
-        projection.sources.append(RowSource(E.self, erased: erased, apply: apply))
+        projection.sources.append(source)
         return projection
     }
 }

@@ -82,8 +82,7 @@ extension HTTPRoute.Request {
     public func readModel(_ projection: Projection) throws -> ReadModel { try readModel(projection.name, by: \.name) }
 }
 
-/// Read models that a program keeps up to date beside its nodes, and operates with `projection list`, `rebuild` and
-/// `skip`.
+/// Read models that a program keeps up to date beside its nodes, and operates with the command `projection`.
 ///
 /// ```swift
 /// await HoldfastProgram(name: "bank", kinds: [BankAccount.self], readModels: ReadModels([balances], in: "models")).run()
@@ -113,7 +112,9 @@ public struct ReadModels: ReadModelSet {
                 name: projection.name, path: path(projection.name), kinds: projection.sources.map(\.kind))
             if FileIdentity(status.path) != nil {
                 do {
-                    status = try await open(projection.name).read { [status] in try $0.status(from: status) }
+                    status = try await open(projection.name).read { [status] in
+                        try $0.status(from: status, for: projection.sources)
+                    }
                     if status.isRebuilt(by: projection.version) {
                         status.stops = status.stops.adding(await inRebuild(of: projection.name) { try $0.stops() })
                     }
@@ -133,6 +134,9 @@ public struct ReadModels: ReadModelSet {
     public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
         try await open(name).write { try $0.skipStops() }.adding(await inRebuild(of: name) { try $0.skipStops() })
     }
+
+    /// Lets a read model continue with rows that were made without the current upcasts, and cannot be rebuilt.
+    public func accept(_ name: String) async throws -> Bool { try await open(name).write { try $0.acceptRows() } }
 
     /// Returns nothing if there is no rebuild. Its file comes and goes at any time, so an error means the same.
     private func inRebuild(of name: String, _ body: @Sendable (Database) throws -> [ReadModelStanding.Stop]) async

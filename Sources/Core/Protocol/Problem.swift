@@ -446,7 +446,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 run `holdfast projection skip NAME`, which leaves that event out of the rows. To build the read \
                 model again from the first event, run `holdfast projection rebuild NAME`. A rebuild is always \
                 needed after a restore. Neither command helps if trimming has deleted events that the read model \
-                needs.
+                needs. If new upcasts have stopped it, convert its rows and run `holdfast projection accept NAME`. \
+                Rows that you have not converted then mix two meanings of an event.
                 """
             )
         }

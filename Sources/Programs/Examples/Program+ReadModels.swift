@@ -17,7 +17,7 @@ extension Program {
         try database.execute(
             sql: "CREATE TABLE revenue(day TEXT PRIMARY KEY, orders INTEGER NOT NULL, cents INTEGER NOT NULL)")
     }
-    .following(Order.self) { change, database in
+    .following(Order.self, erased: .keepRows) { change, database in
         guard case .paid(let cents) = change.event else { return }
         try database.cachedStatement(
             sql: """

@@ -43,7 +43,7 @@ import Synchronization
         if ProcessInfo.processInfo.environment["FRAGILE_TABLES"] != nil { fatalError("a bug in a projection's tables") }
         try database.execute(sql: "CREATE TABLE numbers(number INTEGER)")
     }
-    .following(Fragile.self) { change, database in
+    .following(Fragile.self, erased: .keepRows) { change, database in
         guard case .added(let number) = change.event, number != 13 else { fatalError("a bug in a projection") }
         try database.execute(sql: "INSERT INTO numbers VALUES (?)", arguments: [number])
     }

@@ -141,6 +141,7 @@ package struct ReadModelDocument: Encodable, Sendable {
 
     private static func state(of model: ReadModelStanding, _ obstacle: Failure.Code?) -> String {
         if let problem = model.problem { return "cannot be read: \(problem)" }
+        if model.needsAcceptance { return "has rows of other upcasts, and waits for `projection accept`" }
         if let stop = model.stops.first {
             return (model.isRebuilding ? "is being rebuilt, and " : "")
                 + "waits at \(stop.kind)/\(stop.id), revision \(stop.revision): \(stop.error)"

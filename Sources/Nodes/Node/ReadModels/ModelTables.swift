@@ -6,7 +6,7 @@ internal import HoldfastProtocol
 ///
 /// | table | content |
 /// | --- | --- |
-/// | `holdfast_model` | one row: the projection's name and version, the id of this build of the rows, and whether a rebuild is requested |
+/// | `holdfast_model` | one row: the projection's name and version, the id of this build of the rows, whether a rebuild is requested, and their `RowUpcasts` |
 /// | `holdfast_positions` | for each kind, the position after the last applied change |
 /// | `holdfast_stopped` | for each shard whose `apply` has thrown, the change at which it waits |
 package protocol ModelTables {
@@ -18,14 +18,17 @@ package protocol ModelTables {
 
 extension ModelTables {
     @discardableResult
-    fileprivate func query(_ sql: String, _ values: any CustomStringConvertible...) throws -> [[String: String]] {
+    func query(_ sql: String, _ values: any CustomStringConvertible...) throws -> [[String: String]] {
         try textRows(sql, values.map(\.description))
     }
 
     package func createModelTables(name: String, version: Int, build: String) throws {
         try query(
-            "CREATE TABLE holdfast_model(name text NOT NULL, version bigint NOT NULL, build text NOT NULL, rebuild boolean NOT NULL DEFAULT false)"
-        )
+            """
+            CREATE TABLE holdfast_model(
+              name text NOT NULL, version bigint NOT NULL, build text NOT NULL, rebuild boolean NOT NULL DEFAULT false,
+              \(Self.upcastsColumn))
+            """)
         try query("CREATE TABLE holdfast_positions(kind text PRIMARY KEY, position text NOT NULL)")
         try query(
             """
@@ -85,10 +88,12 @@ extension ModelTables {
     }
 
     /// Fills in the status of a read model from its tables.
-    package func status(from empty: ReadModelStanding) throws -> ReadModelStanding {
+    package func status(from empty: ReadModelStanding, for sources: [RowSource<Self>]) throws -> ReadModelStanding {
         var status = empty
         status.version = try model()?.version
-        status.isRebuilding = try isRebuildWanted()
+        let upcasts = try hasUpcasts() ? upcasts() : RowUpcasts()
+        status.needsAcceptance = upcasts.needsAcceptance
+        status.isRebuilding = try !upcasts.needsAcceptance && (isRebuildWanted() || upcasts.isOutdated(for: sources))
         for row in try query("SELECT kind, position FROM holdfast_positions") {
             status.positions[row.text("kind")] = try FeedPosition(row.text("position"))
         }

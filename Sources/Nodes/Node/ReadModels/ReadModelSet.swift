@@ -18,6 +18,9 @@ public protocol ReadModelSet: Sendable {
     /// Skips the changes at which the shards of a read model wait.
     /// - Returns: those changes.
     func skip(_ name: String) async throws -> [ReadModelStanding.Stop]
+    /// Lets a read model continue with rows that were made without the current upcasts, and cannot be rebuilt.
+    /// - Returns: false if it does not wait for that.
+    func accept(_ name: String) async throws -> Bool
 }
 
 /// The status of a read model.
@@ -34,6 +37,8 @@ public struct ReadModelStanding: Hashable, Sendable {
     public var stops: [Stop]
     /// Whether the rows are being rebuilt, or will be.
     public var isRebuilding: Bool
+    /// Whether it has stopped until ``ReadModelSet/accept(_:)``.
+    public var needsAcceptance = false
     /// Why the file cannot be read; nil if it can.
     public var problem: String?
 
@@ -160,7 +165,16 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
 
     /// Follows the kinds until the rows are deleted, replaced, or must be rebuilt.
     private func write(_ store: Store) async throws {
-        guard store.version == version, try await !store.isRebuildWanted() else { return try await rebuild(store) }
+        guard store.version == version else { return try await rebuild(store, because: .otherVersion) }
+        let upcasts = try await RowUpcasts.record(in: store, for: sources, of: cluster)
+        if upcasts.isOutdated(for: sources) {
+            do { return try await rebuild(store, because: .otherUpcasts) } catch
+                where Failure.of(error)?.code == .positionGone
+            {
+                return try await waitForAcceptance(of: store, upcasts)
+            }
+        }
+        if try await store.isRebuildWanted() { return try await rebuild(store, because: .request) }
         try await withThrowingTaskGroup(of: Void.self) { group in
             follow(store, in: &group)
             group.addTask {
@@ -174,7 +188,26 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
         }
     }
 
-    private func follow(_ store: Store, isEnding: Bool = false, in group: inout ThrowingTaskGroup<Void, any Error>) {
+    /// Writes nothing until an operator has accepted or deleted the outdated rows.
+    private func waitForAcceptance(of store: Store, _ upcasts: RowUpcasts) async throws {
+        try await store.run { [sources] in try $0.store(upcasts.awaiting(sources)) }
+        let error =
+            "its rows were made with other upcasts, and a rebuild needs events that are no longer kept. Convert the "
+            + "rows to the events' current meaning, and then run `projection accept \(name)`"
+        logger.error("the read model has stopped", metadata: metadata(["error": "\(error)"]))
+        while try await store.isCurrent(), try await store.run({ try $0.upcasts().needsAcceptance }) {
+            report(Monitor.Progress(error: error))
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    private enum RebuildReason { case request, otherVersion, otherUpcasts }
+
+    /// - Parameter rebuild: nil unless these are the new rows of one.
+    private func follow(
+        _ store: Store, for rebuild: RebuildReason? = nil, in group: inout ThrowingTaskGroup<Void, any Error>
+    ) {
+        let isEnding = rebuild != nil
         for source in sources {
             let callSource = ProjectionCall.source(name, version: version, kind: source.kind)
             let follower = RowFollower(
@@ -182,15 +215,15 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
             ) { [self] in
                 report($0, kind: source.kind, isRebuild: isEnding)
             }
-            group.addTask { try await follower.run(isEnding: isEnding) }
+            group.addTask { try await follower.run(isEnding: isEnding, failsIfTrimmed: rebuild == .otherUpcasts) }
         }
     }
 
     /// Rebuilds the rows beside the old ones, and replaces these once the new ones are up to date.
-    private func rebuild(_ store: Store) async throws {
+    private func rebuild(_ store: Store, because reason: RebuildReason) async throws {
         logger.info("rebuilding the read model's rows", metadata: metadata(["version": "\(version)"]))
         let new = try await storage.openForRebuild()
-        do { try await replace(store, with: new) } catch {
+        do { try await replace(store, with: new, because: reason) } catch {
             new.close()
             try? await storage.removeRebuild()
             throw error
@@ -200,22 +233,24 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
         logger.info("the read model's rows are new", metadata: metadata(["version": "\(version)"]))
     }
 
-    private func replace(_ store: Store, with new: Store) async throws {
+    private func replace(_ store: Store, with new: Store, because reason: RebuildReason) async throws {
+        _ = try await RowUpcasts.record(in: new, for: sources, of: cluster)
         // Meanwhile the old rows are kept up to date, if this program can.
         try await withThrowingTaskGroup(of: Void.self) { group in
-            if store.version == version { follow(store, in: &group) }
-            group.addTask { [self] in try await catchUp(new) }
+            if reason == .request { follow(store, in: &group) }
+            group.addTask { [self] in try await catchUp(new, for: reason) }
             try await group.next()
             group.cancelAll()
         }
         // Includes the latest changes of the old rows, so that readers never see older data than before.
-        repeat { try await catchUp(new) } while try await !store.replace(with: new)
+        repeat { try await catchUp(new, for: reason) } while try await !store.replace(with: new)
     }
 
-    private func catchUp(_ store: Store) async throws {
+    private func catchUp(_ store: Store, for reason: RebuildReason) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
-            follow(store, isEnding: true, in: &group)
-            try await group.waitForAll()
+            follow(store, for: reason, in: &group)
+            // Unlike `waitForAll`, this cancels the others at the first error.
+            for try await _ in group {}
         }
     }
 

@@ -26,7 +26,8 @@ struct RowFollower<Store: RowStore>: Sendable {
     /// before.
     ///
     /// Each error is logged once, and retried.
-    func run(isEnding: Bool = false) async throws {
+    /// - Parameter failsIfTrimmed: whether to throw instead if the next events are no longer kept.
+    func run(isEnding: Bool, failsIfTrimmed: Bool) async throws {
         var logged = ""
         var backoff = Backoff(pauses: Self.retries)
         defer { report(nil) }
@@ -36,6 +37,7 @@ struct RowFollower<Store: RowStore>: Sendable {
                 return try await follow(isEnding: isEnding)
             } catch {
                 try Task.checkCancellation()
+                if failsIfTrimmed, Failure.of(error)?.code == .positionGone { throw error }
                 if ContinuousClock.now - begun > Self.retries.upperBound {
                     logged = ""
                     backoff.reset()
@@ -164,7 +166,9 @@ package struct RowSource<Database>: Sendable {
     package let kind: String
     /// The version of the kind's code in this program.
     let version: UInt32
-    private(set) var apply: @Sendable (FeedItem, _ shards: Int, Database) throws -> Void
+    let valueChanges: [ValueChange]
+    /// `parts` counts the changes that have been made of the item's stored event.
+    private(set) var apply: @Sendable (FeedItem, _ parts: inout UInt32, _ shards: Int, Database) throws -> Void
     /// Whether it handles erasures.
     let hasErasures: Bool
 
@@ -175,14 +179,21 @@ package struct RowSource<Database>: Sendable {
         let coder = JSONCoder<E.Event>()
         kind = E.kind
         version = E.versionNumber
+        valueChanges = E.upcasts.valueChanges
         hasErasures = erased != nil
-        self.apply = { item, shards, database in
-            if item.event.entity.isEmpty {
-                try erased?(try ErasedID(item, shards: shards), database)
-            } else {
-                var changes: [Change<E>] = []
-                try Change<E>.read(item, by: coder) { changes.append($0) }
-                for change in changes { try apply(change, database) }
+        self.apply = { [version] item, parts, shards, database in
+            if item.event.entity.isEmpty { return try erased?(try ErasedID(item, shards: shards), database) ?? () }
+            guard item.event.version <= version else {
+                throw Failure(
+                    .unreadableReply,
+                    "the event is of version \(item.event.version), and this program has version \(version). Update it")
+            }
+            var changes: [Change<E>] = []
+            try Change<E>.read(item, by: coder) { changes.append($0) }
+            for var change in changes {
+                change.part = parts
+                parts += 1
+                try apply(change, database)
             }
         }
     }
@@ -190,10 +201,10 @@ package struct RowSource<Database>: Sendable {
     /// The same source, whose traps are recorded, and which fails instead of applying the events that have trapped.
     fileprivate func recordingTraps(as callSource: UInt64, failingAt crashes: [EventPlace]) -> RowSource {
         var source = self
-        source.apply = { [apply] item, shards, database in
+        source.apply = { [apply] item, parts, shards, database in
             let call = ProjectionCall(source: callSource, place: EventPlace(item))
             guard !crashes.contains(call.place) else { throw ProjectionCall.Crashed() }
-            try RunningHandler.run(call.encoded) { try apply(item, shards, database) }
+            try RunningHandler.run(call.encoded) { try apply(item, &parts, shards, database) }
         }
         return source
     }
@@ -206,10 +217,18 @@ package struct RowSource<Database>: Sendable {
         if !allowed || !(1...64).contains(name.utf8.count) {
             return "the projection's name “\(name)” is to be 1 to 64 letters, digits, - and _"
         }
-        if sources.isEmpty { return "the projection “\(name)” follows no kind; add one with following(_:apply:)" }
+        if sources.isEmpty {
+            return "the projection “\(name)” follows no kind; add one with following(_:erased:apply:)"
+        }
         if Set(sources.map(\.kind)).count < sources.count { return "the projection “\(name)” follows a kind twice" }
         return nil
     }
+}
+
+/// The argument `erased:` of a projection whose rows hold nothing about single entities, such as totals by day.
+public enum KeptRows: Sendable {
+    /// An erasure leaves the rows as they are. A later entity with the same id would add to the erased one's rows.
+    case keepRows
 }
 
 /// An erased entity. Its id is not stored, but a known id can be compared.

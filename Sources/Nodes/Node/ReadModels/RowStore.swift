@@ -113,10 +113,15 @@ extension RowStore {
             do {
                 try await transact { database in
                     try move(source.kind, from: start, to: written.position, in: database)
+                    var (previous, parts): (FeedItem?, UInt32) = (nil, 0)
                     for item in batch.events
                     where !written.isAtOrAfterStop(item) && !skipped.contains(SkippedChange(item)) {
+                        if previous?.isPart(ofSameEventAs: item) != true { parts = 0 }
+                        previous = item
                         begin(item, in: database)
-                        do { try source.apply(item, start.cursors.count, database) } catch let stop as StoppedChange {
+                        do {
+                            try source.apply(item, &parts, start.cursors.count, database)
+                        } catch let stop as StoppedChange {
                             throw stop
                         } catch
                             where !isStoreError(error)

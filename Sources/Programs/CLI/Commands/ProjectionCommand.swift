@@ -8,7 +8,7 @@ struct ProjectionCommand: AsyncParsableCommand {
     private static let description = CommandConfiguration(
         commandName: "projection",
         abstract: "List, rebuild and unblock this binary's read models.",
-        subcommands: [ProjectionList.self, ProjectionRebuild.self, ProjectionSkip.self])
+        subcommands: [ProjectionList.self, ProjectionRebuild.self, ProjectionSkip.self, ProjectionAccept.self])
 
     /// The program's read models.
     /// - Throws: 66 for an unknown name.
@@ -66,6 +66,28 @@ struct ProjectionSkip: AsyncParsableCommand {
         for stop in stops {
             output.show(stop, text: Printable.text("\(stop.kind)/\(stop.id)  \(stop.revision)  \(stop.error)"))
         }
+    }
+}
+
+struct ProjectionAccept: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "accept",
+        abstract: "Let a read model continue with rows that were made without the current upcasts.",
+        discussion: """
+            A read model stops if new upcasts change the values of old events, and the history is too trimmed for a \
+            rebuild. Convert its rows first, or they will mix both meanings of those events.
+            """)
+
+    @Argument(help: "The projection's name, from `projection list`.")
+    var name: String
+
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        guard try await ProjectionCommand.models(with: name).accept(name) else {
+            throw CommandFailure.noSuchThing("\(name) does not wait for its rows to be accepted; nothing has changed")
+        }
+        output.show(["accepted": name], text: "\(Printable.text(name)) continues with its rows")
     }
 }
 

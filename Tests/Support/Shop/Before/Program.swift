@@ -8,7 +8,7 @@ import HoldfastReadModels
     static let sales = Projection("sales") { database in
         try database.execute(sql: "CREATE TABLE sales(concert TEXT PRIMARY KEY, tickets INTEGER, cents INTEGER)")
     }
-    .following(Ticket.self) { change, database in
+    .following(Ticket.self, erased: .keepRows) { change, database in
         guard case .paid(let concert, let price) = change.event else { return }
         try database.execute(
             sql:
