@@ -52,7 +52,7 @@ extension EndToEnd {
                 return held == paidIn ? [] : ["\(paidIn) cents were paid in, and the accounts hold \(held)"]
             }
             let summary = try await bank.crashTest(programs: ["BankBefore", builtProgram("Bank")])
-            #expect(summary.replies > 0 && summary.faults["upgrade", default: 0] > 0)
+            #expect(summary.replies > 0 && Set(summary.faults.keys) == ["kill", "killall", "upgrade"])
         }
     }
 

@@ -48,6 +48,8 @@ extension EndToEnd {
             }
             let summary = try await workload.crashTest(program: Stage.executable, nodes: 1, for: .seconds(1), seed: 1)
             #expect(summary.replies > 0)
+            // Both strike, although one second is too short for that.
+            #expect(Set(summary.faults.keys) == ["kill", "killall"])
         }
 
         @Test func `a user's command does not get the certificates of another cluster`() async throws {

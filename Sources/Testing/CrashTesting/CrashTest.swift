@@ -16,6 +16,8 @@ package struct CrashTestSettings: Sendable {
     package var duration = Duration.seconds(30)
     var minimum: CrashTestMinimum?
     package var faults: [Fault] = [.kill, .killall]
+    /// Whether the run goes on after `duration` until each of `faults` has struck.
+    package var strikesEachFault = false
     /// Divides the undisturbed time between faults.
     package var pace: Int64 = 1
     /// Decides the faults and the callers' operations.

@@ -13,7 +13,8 @@ extension MixedWorkload {
     ///     `HoldfastProgram`'s does; ``builtProgram(_:)`` finds one beside the tests. A name without a slash is
     ///     looked for in the working folder, then beside the tests, then in `PATH`.
     ///   - nodes: 1 to 9.
-    ///   - duration: how long faults occur under load. Starting and checking take some seconds more.
+    ///   - duration: how long faults occur under load. The test goes on until each of `faults` has struck, and
+    ///     starting and checking take some seconds more.
     ///   - faults: the faults to choose from.
     ///   - callers: the number of concurrent callers.
     ///   - seed: decides the faults and the callers' requests; nil for a random one. The same seed gives a similar run,
@@ -34,8 +35,9 @@ extension MixedWorkload {
     /// The same while nodes are switched between the current program and its successor.
     ///
     /// All nodes begin with the first program. A fault called `upgrade` stops a node, in order or by `kill -9`, and
-    /// starts it with the other program. After two thirds of the time, all nodes are switched to the second one. The
-    /// workload uses the second program's entities; callers may only send commands that the first one knows as well.
+    /// starts it with the other program. After two thirds of the time, once each fault has struck, all nodes are
+    /// switched to the second one. The workload uses the second program's entities; callers may only send commands
+    /// that the first one knows as well.
     ///
     /// Decisions of the first program must match the callers' answers, today's code must be able to read them, and
     /// they must lead to states that satisfy the invariant. Whether they were right is for its own tests.
@@ -65,6 +67,7 @@ extension MixedWorkload {
         settings.nodes = nodes
         settings.duration = duration
         settings.faults = faults.map(\.fault)
+        settings.strikesEachFault = true
         if programs.count == 2 {
             settings.earlierProgram = locateProgram(programs[0])
             settings.faults.append(.upgrade)

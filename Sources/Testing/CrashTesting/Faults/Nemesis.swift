@@ -89,13 +89,16 @@ final class Nemesis {
             if await workload.waitForFirstRequest(within: limit, test.progress) { begin = test.now }
         }
         let minimum = settings.minimum ?? CrashTestMinimum(faults: 0, commands: 0)
+        var owed = Set(settings.strikesEachFault ? settings.faults.filter { skipNote($0) == nil } : [])
         for stepsDone in 0... {
             let step = plan.next()
+            let isOvertime = test.now - begin >= settings.duration.nanoseconds && stepsDone >= minimum.faults
+            if isOvertime, !owed.isEmpty, !owed.contains(step.fault) { continue }
             if stepsDone <= minimum.faults, test.workload == nil { try await test.waitForAnswers(minimum.commands) }
             await test.workload?.waitUntilActive(within: settings.duration - .nanoseconds(test.now - begin))
             try await Task.sleep(for: .milliseconds(step.calm))
             try await fleet.checkAlive()
-            if !isFinalized, test.now - begin > settings.duration.nanoseconds / 3 * 2,
+            if !isFinalized, owed.isEmpty, test.now - begin > settings.duration.nanoseconds / 3 * 2,
                 stepsDone >= minimum.faults * 2 / 3
             {
                 try await finishUpgrade()
@@ -105,9 +108,11 @@ final class Nemesis {
                 if !isFinalized { try await finishUpgrade() }
                 return
             }
-            guard test.now - begin < settings.duration.nanoseconds || stepsDone < minimum.faults else { return }
+            guard test.now - begin < settings.duration.nanoseconds || stepsDone < minimum.faults || !owed.isEmpty
+            else { return }
             guard skipNote(step.fault) == nil, step.fault != .upgrade || !isFinalized else { continue }
             try await strike(step)
+            owed.remove(step.fault)
         }
     }
 
