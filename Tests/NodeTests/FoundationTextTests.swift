@@ -90,6 +90,17 @@ import Testing
         #expect(message(Date.self, "[true]").contains("expected a number"))
     }
 
+    @Test func `only JSON from outside of Swift cannot have a number for a date`() throws {
+        let numbers = Array("[794059200]".utf8)
+        #expect(try JSON.decode([Date].self, from: numbers) == [Date(timeIntervalSince1970: 1_772_366_400)])
+        let external = JSON.markedAsExternal(numbers)
+        #expect(throws: JSONError.self) { try JSON.decode([Date].self, from: external) }
+        #expect(try JSON.decode([Decimal].self, from: external) == [794_059_200])
+        // The mark changes neither a key's fingerprint nor the fast path.
+        #expect(try JSON.canonical(external) == JSON.canonical(numbers))
+        #expect(JSONReader.int64(in: external, after: "[", before: "]") == 794_059_200)
+    }
+
     // MARK: In an entity
 
     private struct Visit: Entity {

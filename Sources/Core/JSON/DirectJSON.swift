@@ -137,7 +137,8 @@ extension JSONReader {
     /// The whole number between two texts, if the bytes are exactly that and the number is written as `JSONWriter`
     /// writes it.
     public static func int64(in bytes: [UInt8], after start: StaticString, before end: StaticString) -> Int64? {
-        let (first, last) = (start.utf8CodeUnitCount, bytes.count - end.utf8CodeUnitCount)
+        let count = bytes.count - JSON.externalMarkLength(in: bytes)
+        let (first, last) = (start.utf8CodeUnitCount, count - end.utf8CodeUnitCount)
         guard first < last, last - first <= 20,
             bytes.has(UnsafeRawBufferPointer(start: start.utf8Start, count: first), at: 0),
             bytes.has(UnsafeRawBufferPointer(start: end.utf8Start, count: end.utf8CodeUnitCount), at: last)

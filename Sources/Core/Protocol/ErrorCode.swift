@@ -334,7 +334,8 @@ package struct ErrorCode: Sendable {
             "The response does not have the type that the caller expects. A command may have taken effect."),
         ErrorCode(
             "unstorable", 500, [65],
-            "The entity's code produced a state or event that cannot be encoded as JSON. Fix the code."),
+            "The entity's code produced a state or event that cannot be encoded as JSON, or a debug build found that "
+                + "`apply` is not deterministic. Fix the code."),
         ErrorCode("unsupported-media-type", 415, [], "The request body must be uncompressed JSON."),
         ErrorCode("usage", nil, [64], "An argument is invalid."),
         ErrorCode(

@@ -183,8 +183,9 @@ struct LineSender: Sendable {
     ]
 
     private func request(for item: Item) -> Request {
+        let payload = target.isBuiltIn ? item.line.payload : JSON.markedAsExternal(item.line.payload)
         var command = EntityCommand(
-            kind: target.kind, entity: item.line.id, name: target.command, payload: item.line.payload,
+            kind: target.kind, entity: item.line.id, name: target.command, payload: payload,
             request: .key(key(of: item)))
         let shard = Sharding(shards: position.cursors.count, isTagged: isTagged).shard(of: item.line.id)
         command.firstSentAfter = position.cursors[shard]?.index ?? .zero

@@ -18,6 +18,7 @@ struct LoadTarget: Sendable {
     private(set) var check: @Sendable ([UInt8]) throws -> Void = { _ in }
     /// Whether it is the built-in kind, and not an application's own of that name.
     private(set) var isLedger = false
+    private(set) var isBuiltIn = false
     /// The folded titles with a point, which may name nested members.
     private var paths: [String] = []
 
@@ -92,6 +93,7 @@ struct LoadTarget: Sendable {
             throw OperationFailure(Failure(.unknownCommand, "\(kind) has no command “\(command)”; it has: \(names)"))
         }
         isLedger = E.self == Ledger.self
+        isBuiltIn = isLedger || E.self == Counter.self
         learn(listed.type, of: E.self)
     }
 
@@ -99,7 +101,8 @@ struct LoadTarget: Sendable {
         let direct = C.self as? any (DirectJSON & Sendable).Type
         check = { payload in
             if direct?.recognize(payload) != nil { return }
-            let command = try JSON.decode(C.self, from: payload, isWhole: !C.ignoresUnknownMembers)
+            let command = try JSON.decode(
+                C.self, from: JSON.markedAsExternal(payload), isWhole: !C.ignoresUnknownMembers)
             // The built-in kinds find a limit that cannot apply only when they decide, but whatever the state.
             guard E.self == Counter.self || E.self == Ledger.self else { return }
             if let problem = (try? command.decide(E(), in: Context(id: "")))?.problem { throw problem }

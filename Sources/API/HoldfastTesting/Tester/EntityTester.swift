@@ -1,5 +1,6 @@
 public import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastPrimitives
 internal import Synchronization
 
 /// Tests an entity in memory, and checks with every command what production relies on.
@@ -34,7 +35,7 @@ public final class EntityTester<E: Entity> {
     /// The events of the newest command; empty after a refusal.
     public private(set) var newestEvents: [E.Event] = []
     /// The context of decisions, with the id `tester`. Set `now` to advance the time, and `caller` to send as a token,
-    /// or as another kind: `order/`.
+    /// or as another kind: `order/`. Its `random` differs for each command, and is the same in every run of the test.
     public var context = Context(id: "tester")
     /// Unanswered commands to other entities, oldest first; see ``answer(_:isTaken:after:)``.
     public private(set) var messages: [SentMessage] = []
@@ -43,6 +44,7 @@ public final class EntityTester<E: Entity> {
     private var armed: [String: ArmedTimer] = [:]
     /// How many messages, timers and effects there have been.
     private var asked = 0
+    private var salts = RandomGenerator(seed: 0)
     private let coding = EntityCoding<E>()
     /// Thrown at the first use, because `init()` cannot throw.
     private let initialFlaw = E.flawOfInitialState.map { EntityFlaw(.replay, $0) }
@@ -120,6 +122,7 @@ public final class EntityTester<E: Entity> {
             throw EntityFlaw(.sender, denial.message + ". Use `fire` or `deliver`, or set `context.isOwn`")
         }
         context.revision = revision
+        context.salt = UniqueID(using: &salts)
         let context = context
         let decided = try checkDeterministic("deciding \(command)") { (state: E) throws(EntityFlaw) in
             try coding.decide(arrived, on: state, in: context)

@@ -54,7 +54,10 @@ extension Document {
         switch tokens[index].kind {
         case .string, .escapedString: text = self.text(at: index)
         case .integer, .fraction:
-            guard type.isNumber else { return nil }
+            guard type.isNumber else {
+                guard JSON.externalMarkLength(in: bytes) > 0 else { return nil }
+                throw invalid("expected \(type.textDescription), found a number", at: index)
+            }
             text = String(decoding: bytes[tokens[index].range], as: UTF8.self)
         default: return nil
         }

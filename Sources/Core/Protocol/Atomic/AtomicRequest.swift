@@ -1,4 +1,5 @@
 package import HoldfastEntities
+internal import HoldfastJSON
 package import HoldfastPrimitives
 
 /// Commands for several entities that take effect together or not at all, or queries that read them at one instant.
@@ -38,6 +39,15 @@ package struct AtomicRequest: Hashable, Sendable {
         self.parts = parts
         try checkSizes()
         try checkIDs()
+    }
+
+    /// The same with payloads that are marked as by `JSON.markedAsExternal`.
+    package func markedAsExternal() throws(Failure) -> AtomicRequest {
+        var parts = parts
+        for index in parts.indices {
+            parts[index].message.payload = JSON.markedAsExternal(parts[index].message.payload)
+        }
+        return try AtomicRequest(kind: kind, parts)
     }
 
     private func checkSizes() throws(Failure) {

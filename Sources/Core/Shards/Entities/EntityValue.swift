@@ -143,6 +143,9 @@ extension TypedKind {
         case .refusedForGood(let outcome): return .refusedForGood(outcome)
         case .changed(let bytes, let written, let reply, let actions):
             var (next, count): (any EntityValue, Int)
+            #if DEBUG
+                let expected = appliesTwice ? replayed(EventRun(bytes, of: version), after: value) : nil
+            #endif
             do throws(Unreadable) {
                 (next, count) = try value.applying(EventRun(bytes, of: version))
                 guard count == written else {
@@ -159,6 +162,9 @@ extension TypedKind {
                     "the state after \(name) cannot be stored and read back: \(error.reason). Nothing happened; the entity stays as it was."
                 )
             }
+            #if DEBUG
+                if let expected { try check(next, of: name, equals: expected) }
+            #endif
             return .changed(events: bytes, count: count, next: next, reply: reply, actions)
         }
     }
@@ -298,9 +304,12 @@ final class TypedKind<E: Entity>: Sendable {
     let triesStates = !(E.self is any AlwaysStorable.Type)
     /// Whether a state has no text or collection, so that it is cheap to copy and to encode.
     let hasFixedSize = _isPOD(E.self)
+    /// Whether a debug build checks that `apply` is deterministic.
+    let appliesTwice: Bool
     private let reportUnread: KindRuntime.UnreadHandler?
 
-    init(reportUnread: KindRuntime.UnreadHandler?, reportMissed: KindRuntime.MissedHandler?) {
+    init(reportUnread: KindRuntime.UnreadHandler?, reportMissed: KindRuntime.MissedHandler?, appliesTwice: Bool) {
+        self.appliesTwice = appliesTwice
         self.reportUnread = reportUnread
         var commands: Named<Decide>?
         for listed in E.commands.listed.reversed() {
@@ -433,7 +442,7 @@ private func ask<Message>(
     do throws(JSONError) {
         if payload.first == UInt8(ascii: "?") {
             return try JSON.decode(texts: Array(payload.dropFirst())) { json throws(JSONError) in
-                try coder.decode(json, isWhole: true)
+                try coder.decode(JSON.markedAsExternal(json), isWhole: true)
             }
         }
         return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: true)

@@ -51,13 +51,20 @@ package struct KindRuntime: Sendable {
     ///   - reportUnread: called, on any thread, whenever a state is made from data of an earlier version that has an
     ///     unread field.
     ///   - reportMissed: called whenever a follow-up is accepted despite `WorkAnswer.missed`.
-    package init<E: Entity>(_ type: E.Type, reportUnread: UnreadHandler?, reportMissed: MissedHandler? = nil) {
+    ///   - appliesTwice: whether a debug build rejects a command whose events do not give the same state twice.
+    package init<E: Entity>(
+        _ type: E.Type, reportUnread: UnreadHandler?, reportMissed: MissedHandler? = nil, appliesTwice: Bool = false
+    ) {
         precondition(StableName.isValid(E.kind), "\(E.self) is named \"\(E.kind)\": \(StableName.rule)")
-        self.init(type, name: E.kind, version: E.versionNumber, reportUnread: reportUnread, reportMissed: reportMissed)
+        self.init(
+            type, name: E.kind, version: E.versionNumber, reportUnread: reportUnread, reportMissed: reportMissed,
+            appliesTwice: appliesTwice)
     }
 
     private init<E: Entity>(
-        _: E.Type, name: String, version: UInt32, reportUnread: UnreadHandler? = nil, reportMissed: MissedHandler? = nil
+        _: E.Type, name: String, version: UInt32, reportUnread: UnreadHandler? = nil,
+        reportMissed: MissedHandler? = nil,
+        appliesTwice: Bool = false
     ) {
         self.name = name
         self.version = version
@@ -68,7 +75,7 @@ package struct KindRuntime: Sendable {
         queries = E.queries.listed.map(\.name)
         entity = E.self
         upcasts = E.upcasts
-        let kind = TypedKind<E>(reportUnread: reportUnread, reportMissed: reportMissed)
+        let kind = TypedKind<E>(reportUnread: reportUnread, reportMissed: reportMissed, appliesTwice: appliesTwice)
         initial = TypedValue(E(), of: kind)
         replay = { TypedReplay(kind: kind) }
         decodeState = { (state: [UInt8]) throws(Unreadable) -> any EntityValue in

@@ -69,7 +69,8 @@ private struct AtomicOperation: Sendable {
         return try http.withBody(()) { http, body, _ in
             try http.responder.admission.checkDelay(in: http.open.lane)
             let document = try AtomicDocument(json: body)
-            let request = document.request
+            let isBuiltIn = http.responder.kinds.knownNames(of: document.request.kind)?.isBuiltIn ?? false
+            let request = isBuiltIn ? document.request : try document.request.markedAsExternal()
             try admit(document, of: http)
             if document.isRead { return http.open.inTurn(size: request.parts.count, read(request, for: http)) }
             if let kind = http.responder.kinds.knownNames(of: request.kind) {

@@ -65,15 +65,20 @@ struct Batch {
         var admitted: [Admitted] = []
         admitted.reserveCapacity(items.count)
         var overloaded: Set<BatchItem.Subject> = []
+        // An application may have its own kinds of these names.
+        let hasCounters = await http.responder.kinds.names(of: Counter.kind).isBuiltIn
+        let hasLedgers = await http.responder.kinds.names(of: Ledger.kind).isBuiltIn
         for (position, item) in items.enumerated() {
             var key: String?
             do {
                 let item = try item.get()
                 key = item.key
-                var request = try request(for: item)
+                let kind = item.subject.kind
+                let isBuiltIn = kind == Counter.kind ? hasCounters : hasLedgers && kind == Ledger.kind
+                var request = try request(for: item, isBuiltIn: isBuiltIn)
                 if item.isCommand, !http.limits.isEmpty { request = try await checkingTargets(of: request) }
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
-                admitted.append(Admitted(item: item, request: request, slot: slot))
+                admitted.append(Admitted(item: item, isBuiltIn: isBuiltIn, request: request, slot: slot))
             } catch {
                 refusals[position] = GatewayError(error).answer(requestID: key ?? http.id)
             }
@@ -81,7 +86,7 @@ struct Batch {
         let sizes = Self.sizes(of: admitted)
         try await waitForTurn(with: admitted, sizes)
         let responses =
-            if let rounds = await rounds(of: admitted) {
+            if let rounds = rounds(of: admitted) {
                 await perform(admitted, inRounds: rounds)
             } else {
                 await perform(admitted.map { ($0.request, $0.slot) }, sizes)
@@ -95,6 +100,7 @@ struct Batch {
 
     private struct Admitted {
         var item: BatchItem
+        var isBuiltIn: Bool
         var request: Request
         var slot: Quota.Slot
         /// As in the answer to a single command.
@@ -149,21 +155,22 @@ struct Batch {
     }
 
     /// Checks what the route of a single request checks.
-    private func request(for item: BatchItem) throws -> Request {
+    private func request(for item: BatchItem, isBuiltIn: Bool) throws -> Request {
         let (kind, id) = (item.subject.kind, item.subject.id)
         try http.caller?.require(item.isCommand ? .write : .read)
         try http.caller?.limits.check(kind: kind, id: id, name: item.name, item.isCommand ? .command : .entities)
         try Responder.checkUnreserved(kind)
         try EntityID.validate(id)
+        let payload = isBuiltIn ? item.payload : JSON.markedAsExternal(item.payload)
         let request: Request =
             item.isCommand || item.isLookup
             ? .command(
                 EntityCommand(
-                    kind: kind, entity: id, name: item.name, payload: item.payload,
+                    kind: kind, entity: id, name: item.name, payload: payload,
                     request: try item.key.map(RequestID.init(key:)), expectedRevision: item.revision,
                     caller: http.caller?.name))
             : .query(
-                EntityQuery(kind: kind, entity: id, name: item.name, payload: item.payload, consistency: .linearizable))
+                EntityQuery(kind: kind, entity: id, name: item.name, payload: payload, consistency: .linearizable))
         if let problem = request.lengthProblem { throw problem.failure }
         return http.fields.traceparent.map(request.traced) ?? request
     }
@@ -202,15 +209,10 @@ struct Batch {
     }
 
     /// As `BatchOrder.rounds`.
-    private func rounds(of admitted: [Admitted]) async -> [Int]? {
-        // An application may have its own kinds of these names.
-        let hasCounters = await http.responder.kinds.names(of: Counter.kind).code == Counter.self
-        let hasLedgers = await http.responder.kinds.names(of: Ledger.kind).code == Ledger.self
+    private func rounds(of admitted: [Admitted]) -> [Int]? {
         let effects = admitted.indices.map { position -> BatchOrder.Effect in
             guard admitted[position].item.isCommand else { return .read }
-            let kind = admitted[position].item.subject.kind
-            let isBuiltIn = kind == Counter.kind ? hasCounters : hasLedgers && kind == Ledger.kind
-            return isBuiltIn && admitted[position].item.hasOnlyAmount ? .increment : .other
+            return admitted[position].isBuiltIn && admitted[position].item.hasOnlyAmount ? .increment : .other
         }
         return BatchOrder.rounds(of: effects) { admitted[$0].item.subject }
     }

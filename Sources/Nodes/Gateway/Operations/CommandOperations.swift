@@ -96,14 +96,15 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
     let wait = request.target.query.isEmpty ? nil : try request.number(.flowLimit)
     return try request.withBody((key, condition, wait)) { request, payload, options in
         let (key, condition, _) = options
-        let wait = options.2 ?? CommandFlow.defaultWait(for: payload, to: request.kind)
+        let kind = request.kind
+        let wait = options.2 ?? CommandFlow.defaultWait(for: payload, to: kind)
         let target = request.target
         var command = EntityCommand(
-            kind: target.kind, entity: target.id, name: target.name, payload: payload, request: key,
+            kind: target.kind, entity: target.id, name: target.name, payload: kind.external(payload), request: key,
             caller: request.caller?.name)
         command.traceparent = request.fields.traceparent
         if let limits = request.caller?.limits {
-            command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
+            command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, kind)
         }
         let check = try PaymentCheck(command, of: request)
         if let settlementKey = check?.key, target.name == "settle", settlementKey.id != key,
@@ -418,6 +419,7 @@ extension APIRequest {
     func query(_ name: String, payload: [UInt8]) throws(GatewayError) -> Request {
         .query(
             EntityQuery(
-                kind: target.kind, entity: target.id, name: name, payload: payload, consistency: try consistency()))
+                kind: target.kind, entity: target.id, name: name,
+                payload: payload.isEmpty ? [] : kind.external(payload), consistency: try consistency()))
     }
 }

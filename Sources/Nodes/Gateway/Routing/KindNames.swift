@@ -1,4 +1,5 @@
 internal import HoldfastEntities
+internal import HoldfastJSON
 internal import HoldfastShards
 internal import Synchronization
 
@@ -17,16 +18,22 @@ final class KindNames: Sendable {
         let isRunning: Bool
         /// For what its commands declare. A built-in kind's is known even if this node does not run it.
         let code: (any Entity.Type)?
+        /// Whether it is Holdfast's own counter or ledger, and not an application's kind of that name.
+        let isBuiltIn: Bool
         private let roles: [String: Role]
 
         init(isRunning: Bool = false, commands: [String] = [], queries: [String] = [], code: (any Entity.Type)? = nil) {
             self.isRunning = isRunning
             self.code = code
+            isBuiltIn = code.map { BuiltInKinds.named($0.kind) == $0 } ?? false
             var roles: [String: Role] = [:]
             for name in commands { roles[name, default: Role()].isCommand = true }
             for name in queries { roles[name, default: Role()].isQuery = true }
             self.roles = roles
         }
+
+        /// A caller's payload as the leader gets it. The built-in kinds have no dates, and need no mark.
+        func external(_ payload: [UInt8]) -> [UInt8] { isBuiltIn ? payload : JSON.markedAsExternal(payload) }
 
         func role(of name: String) -> Role { roles[name] ?? Role() }
     }

@@ -21,11 +21,11 @@ extension KindRuntime {
             warnings.checkInitialState()
             return KindRuntime(
                 kind, reportUnread: { warnings.report($0) },
-                reportMissed: { warnings.report(followUp: $0, missing: $1, field: $2) })
+                reportMissed: { warnings.report(followUp: $0, missing: $1, field: $2) }, appliesTwice: !isBuiltIn(kind))
         }
         for (index, runtime) in runtimes.enumerated() {
             let isReserved = StableName.isReserved(runtime.name)
-            runtimes[index].isBuiltIn = isReserved || runtime.entity == Counter.self || runtime.entity == Ledger.self
+            runtimes[index].isBuiltIn = isBuiltIn(runtime.entity)
             guard !runtime.isSteady, !isReserved else {
                 runtimes[index].stateSchema = Schema.forExpressions(runtime.entity)
                 continue
@@ -37,6 +37,10 @@ extension KindRuntime {
             runtimes[index].mayUpgradeStates = derived.mayUpgrade
         }
         return runtimes
+    }
+
+    private static func isBuiltIn(_ kind: any Entity.Type) -> Bool {
+        StableName.isReserved(kind.kind) || kind == Counter.self || kind == Ledger.self
     }
 
     /// Deriving a form feeds made-up values to the application's decoders. They may trap, so a forked copy goes first.

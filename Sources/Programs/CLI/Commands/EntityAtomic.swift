@@ -44,8 +44,9 @@ struct EntityAtomic: AsyncParsableCommand {
 
     func run() async throws {
         let document = try AtomicDocument(json: try contents())
+        let request = try document.request.markedAsExternal()
         try await cluster.withCluster { connection in
-            try await document.isRead ? ask(document.request, connection) : send(document.request, connection)
+            try await document.isRead ? ask(request, connection) : send(request, connection)
         }
     }
 

@@ -345,7 +345,7 @@ struct RawEntity {
             throw CommandFailure(error, requestID: requestID)
         }
         let command = EntityCommand(
-            kind: kind, entity: id, name: name, payload: Array(payload.utf8), request: request,
+            kind: kind, entity: id, name: name, payload: external(payload), request: request,
             expectedRevision: revision)
         let response = await cluster.send(command, timeout: timeout)
         switch CommandResponse(response, kind: kind) {
@@ -386,7 +386,13 @@ struct RawEntity {
         guard !name.isEmpty, !payload.hasPrefix("?") else {
             throw CommandFailure.usage("a query needs a name, optionally followed by JSON")
         }
-        return try await read(name, Array(payload.utf8), consistency)
+        return try await read(name, external(payload), consistency)
+    }
+
+    /// A counter has no dates, and its oldest stored keys match only the payload's exact bytes.
+    private func external(_ payload: String) -> [UInt8] {
+        let isCounter = Program.current.kinds.first { $0.kind == kind } == Counter.self
+        return isCounter ? Array(payload.utf8) : JSON.markedAsExternal(Array(payload.utf8))
     }
 
     private func read(
