@@ -73,7 +73,7 @@ import Testing
                         for key in stride(from: caller, to: count, by: 100) {
                             do throws(CommandError<Wallet.Add.Refusal>) {
                                 try await wallets["alice"].send(Wallet.Add(amount: 1), requestID: "\(key)")
-                            } catch { if (error.notCommitted ?? error.unknownOutcome)?.code == .erased { erased += 1 } }
+                            } catch { if error.failure?.code == .erased { erased += 1 } }
                         }
                         return erased
                     }

@@ -23,7 +23,8 @@ import Testing
 
     @Test func `an unknown outcome exits with 75, whatever its cause`() {
         for code in [Failure.Code.timedOut, .unavailable, .malformed] {
-            let failure = CommandFailure(CommandError<Never>.outcomeUnknown(Failure(code, "x")), requestID: "r")
+            let unknown = UnknownOutcome(Failure(code, "x"), requestID: "r")
+            let failure = CommandFailure(CommandError<Never>.outcomeUnknown(unknown), requestID: "r")
             #expect(failure.kind == .outcomeUnknown)
             #expect(failure.requestID == "r")
         }

@@ -77,7 +77,7 @@ struct AuthoringTests {
     func reply() throws {
         let raw = Receipt(
             reply: Array(#""come in""#.utf8), shard: Self.shard, index: LogIndex(9), term: Term(2), revision: 4)
-        let receipt = try Door.Knock.receipt(from: .replied(raw))
+        let receipt = try Door.Knock.receipt(from: .replied(raw), requestID: "r")
         #expect(receipt == Receipt(reply: "come in", shard: Self.shard, index: LogIndex(9), term: Term(2), revision: 4))
         #expect(try Door.Look.reply(from: Array("true".utf8)))
     }
@@ -85,7 +85,8 @@ struct AuthoringTests {
     @Test("a refusal comes back typed")
     func refusal() {
         #expect(throws: CommandError.refused(Door.AlreadyOpen(since: 3))) {
-            try Door.Open.receipt(from: .refused(json: Array(#"{"since":3}"#.utf8), message: "it is open"))
+            try Door.Open.receipt(
+                from: .refused(json: Array(#"{"since":3}"#.utf8), message: "it is open"), requestID: "r")
         }
     }
 
@@ -104,19 +105,18 @@ struct AuthoringTests {
         #expect(refused.refusal?.since == 3 && refused.notCommitted == nil && refused.unknownOutcome == nil)
         let nothing = CommandError<Door.AlreadyOpen>.notCommitted(failure)
         #expect(nothing.refusal == nil && nothing.notCommitted == failure && nothing.unknownOutcome == nil)
-        let unknown = CommandError<Door.AlreadyOpen>.outcomeUnknown(failure).sent(under: "r1")
+        let unknown = CommandError<Door.AlreadyOpen>.outcomeUnknown(UnknownOutcome(failure, requestID: "r1"))
         #expect(unknown.unknownOutcome?.requestID == "r1" && unknown.description.contains("request id: r1"))
-        #expect(nothing.sent(under: "r1") == nothing && refused.sent(under: nil) == refused)
     }
 
     @Test("every other outcome of a command becomes its own error")
     func failures() {
         let failure = Failure(.overloaded, "later", retryAfterMilliseconds: 5)
         #expect(throws: CommandError<Door.AlreadyOpen>.notCommitted(failure)) {
-            try Door.Open.receipt(from: .notCommitted(failure))
+            try Door.Open.receipt(from: .notCommitted(failure), requestID: "r")
         }
-        #expect(throws: CommandError<Door.AlreadyOpen>.outcomeUnknown(failure)) {
-            try Door.Open.receipt(from: .outcomeUnknown(failure))
+        #expect(throws: CommandError<Door.AlreadyOpen>.outcomeUnknown(UnknownOutcome(failure, requestID: "r"))) {
+            try Door.Open.receipt(from: .outcomeUnknown(failure), requestID: "r")
         }
     }
 
@@ -124,14 +124,14 @@ struct AuthoringTests {
     func unreadable() throws {
         let raw = Receipt(reply: Array("7".utf8), shard: Self.shard, index: LogIndex(9), term: Term(2), revision: 4)
         do {
-            _ = try Door.Knock.receipt(from: .replied(raw))
+            _ = try Door.Knock.receipt(from: .replied(raw), requestID: "r")
             Issue.record("7 is not a text")
         } catch {
             guard case .outcomeUnknown(let failure) = error else { throw error }
             #expect(failure.code == .unreadableReply)
         }
         do {
-            _ = try Door.Knock.receipt(from: .refused(json: Array("{}".utf8), message: "no visitors"))
+            _ = try Door.Knock.receipt(from: .refused(json: Array("{}".utf8), message: "no visitors"), requestID: "r")
             Issue.record("a knock has no refusal")
         } catch {
             guard case .notCommitted(let failure) = error else { throw error }

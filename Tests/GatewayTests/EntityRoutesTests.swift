@@ -1,6 +1,7 @@
 import Foundation
 import HTTPTypes
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastNode
 import ServiceLifecycle
 import Synchronization
@@ -11,6 +12,12 @@ import Testing
 
 /// Entities served by the application's own web server.
 @Suite(.queued) struct EntityRoutesTests {
+    private static var open: GatewayConfiguration {
+        var configuration = GatewayConfiguration(address: "127.0.0.1:0")
+        configuration.isInsecureAllowed = true
+        return configuration
+    }
+
     private static func request(_ method: HTTPRequest.Method, _ path: String, key: String? = nil) -> HTTPRequest {
         var request = HTTPRequest(method: method, scheme: "http", authority: "shop.example", path: path)
         request.headerFields[.init("Idempotency-Key")!] = key
@@ -26,7 +33,7 @@ import Testing
     @Test func `routes for another server answer commands, reads and errors as the node's own port does`() async throws
     {
         try await GatewayStage.runNodeAlone { node in
-            let routes = try EntityRoutes(node: node)
+            let routes = try EntityRoutes(node: node, configuration: Self.open)
             let path = "/v1/entities/counter/a"
             for _ in 0..<2 {
                 let answer = await routes.answer(
@@ -47,9 +54,25 @@ import Testing
         }
     }
 
+    @Test func `routes need tokens unless they are allowed to have none`() async throws {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString).json")
+        defer { try? FileManager.default.removeItem(at: file) }
+        var tokens = AccessTokens()
+        _ = tokens.create(name: "shop", role: .read, created: "")
+        try Data(try JSON.encode(tokens)).write(to: file)
+        try await GatewayStage.runNodeAlone { node in
+            let error = #expect(throws: NodeError.self) {
+                try EntityRoutes(node: node, configuration: GatewayConfiguration(address: "127.0.0.1:0"))
+            }
+            #expect(error?.message.contains("`tokensFile`") == true)
+            let routes = try EntityRoutes(node: node, tokensFile: file.path)
+            #expect(await routes.answer(to: Self.request(.get, "/v1/entities/counter/a")).head.status == .unauthorized)
+        }
+    }
+
     @Test func `an event stream goes on until the client or the server ends, and frees its slot`() async throws {
         try await GatewayStage.runNodeAlone { node in
-            var configuration = GatewayConfiguration(address: "127.0.0.1:0")
+            var configuration = Self.open
             configuration.streamsMax = 1
             let routes = try EntityRoutes(node: node, configuration: configuration)
             let increment = Self.request(.post, "/v1/entities/counter/a/increment")

@@ -60,6 +60,26 @@ import Testing
         }
     }
 
+    @Test func `a wait that ends without a key has an ID under which the command counts once`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Order.self]) { cluster in
+            let orders = try await cluster.entities(Order.self).waiting(upTo: .milliseconds(1))
+            let place = Order.Place(isStuck: true)
+            var single: String?
+            var atomic: String?
+            for _ in 1...2 {
+                do throws(CommandError<Never>) { try await orders["a"].send(place, requestID: single) } catch {
+                    single = error.unknownOutcome?.requestID
+                }
+                do throws(CommandError<AtomicRefusal>) {
+                    try await orders.atomically([.send(place, to: "b:@t")], requestID: atomic)
+                } catch {
+                    atomic = error.unknownOutcome?.requestID
+                }
+            }
+            for id in ["a", "b:@t"] { #expect(try await orders[id].state().revision == 1) }
+        }
+    }
+
     @Test func `one catch clause gets the errors of all commands`() {
         func status(after error: any Error) -> Int {
             do {
@@ -74,7 +94,7 @@ import Testing
         let failure = Failure(.timedOut, "too late")
         let errors: [any Error] = [
             CommandError.refused(failure), CommandError<Never>.notCommitted(failure),
-            CommandError<AtomicRefusal>.outcomeUnknown(failure), failure,
+            CommandError<AtomicRefusal>.outcomeUnknown(UnknownOutcome(failure, requestID: "k")), failure,
         ]
         #expect(errors.map(status) == [422, 503, 504, 500])
     }

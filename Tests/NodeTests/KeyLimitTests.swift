@@ -11,7 +11,8 @@ import Testing
     private func code<Refusal>(of call: () async throws(CommandError<Refusal>) -> Void) async -> Failure.Code? {
         do { try await call() } catch {
             switch error {
-            case .notCommitted(let failure), .outcomeUnknown(let failure): return failure.code
+            case .notCommitted(let failure): return failure.code
+            case .outcomeUnknown(let unknown): return unknown.code
             case .refused: return Failure.Code("refused")
             }
         }

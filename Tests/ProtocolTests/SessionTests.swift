@@ -18,6 +18,21 @@ import Testing
         #expect(program.next()?.acknowledgedBelow == 4)
     }
 
+    @Test func `a command that its caller may repeat is never acknowledged after an unknown outcome`() throws {
+        var program = Program()
+        var command = EntityCommand(kind: "counter", entity: [97], name: "increment", payload: [], request: nil)
+        command.isRepeatable = true
+        let call = program.begin(.command(command))
+        let first = try #require(program.session(call))
+        program.wait(.seconds(10))
+        #expect(program.failure(call)?.requestID.flatMap(SessionRequest.init(id:)) == first)
+        let next = program.next()
+        #expect(try #require(next).client != first.client)
+        for id in ["order-17", first.id + ":1", String(first.id.dropLast()) + "0"] {
+            #expect(SessionRequest(id: id) == nil)
+        }
+    }
+
     @Test func `a caller's own request id stays as it is`() {
         var program = Program()
         let call = program.begin(.increment(key: "mine"))

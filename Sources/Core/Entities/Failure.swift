@@ -10,18 +10,15 @@ public struct Failure: Error, Hashable, Sendable, CustomStringConvertible {
     public var message: String
     /// When another attempt may succeed, in milliseconds from now; nil if waiting alone does not help.
     public var retryAfterMilliseconds: Int64?
-    /// The request id under which the command was sent and may be sent again; nil if the caller gave none.
-    public var requestID: String?
     /// If reading an entity's events has failed with `.historyTrimmed` or `.erased`: the last revision of the gap. The
     /// history goes on after it.
     public var resumeAfter: UInt64?
 
     /// Creates a failure with a message for a person.
-    public init(_ code: Code, _ message: String, retryAfterMilliseconds: Int64? = nil, requestID: String? = nil) {
+    public init(_ code: Code, _ message: String, retryAfterMilliseconds: Int64? = nil) {
         self.code = code
         self.message = message
         self.retryAfterMilliseconds = retryAfterMilliseconds
-        self.requestID = requestID
     }
 
     public var description: String { "\(code): \(message)" }

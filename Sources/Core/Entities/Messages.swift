@@ -103,9 +103,12 @@ extension Command {
 
     /// The typed result of a command.
     ///
+    /// - Parameter requestID: for an unknown outcome.
     /// - Throws: the failure in `response`. A reply that cannot be decoded is `.outcomeUnknown` with
     ///   `.unreadableReply`, although the command took effect.
-    package static func receipt(from response: CommandResponse) throws(CommandError<Refusal>) -> Receipt<Reply> {
+    package static func receipt(from response: CommandResponse, requestID: @autoclosure () -> String)
+        throws(CommandError<Refusal>) -> Receipt<Reply>
+    {
         switch response {
         case .replied(let raw):
             do throws(JSONError) {
@@ -115,10 +118,8 @@ extension Command {
                 receipt.marks = raw.marks
                 return receipt
             } catch {
-                throw .outcomeUnknown(
-                    Failure(
-                        .unreadableReply,
-                        "the command took effect, but its reply is not a \(Reply.self): \(error)"))
+                let message = "the command took effect, but its reply is not a \(Reply.self): \(error)"
+                throw .outcomeUnknown(UnknownOutcome(Failure(.unreadableReply, message), requestID: requestID()))
             }
         case .refused(let json, let message):
             let refusal: Refusal
@@ -130,7 +131,7 @@ extension Command {
             }
             throw .refused(refusal)
         case .notCommitted(let failure): throw .notCommitted(failure)
-        case .outcomeUnknown(let failure): throw .outcomeUnknown(failure)
+        case .outcomeUnknown(let failure): throw .outcomeUnknown(UnknownOutcome(failure, requestID: requestID()))
         }
     }
 }

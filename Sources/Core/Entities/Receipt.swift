@@ -63,7 +63,7 @@ extension Receipt: Hashable where Reply: Hashable {}
 ///     try await account.send(Withdraw(cents: 500))
 /// } catch {
 ///     if let refusal = error.refusal { return show(refusal) }
-///     if let requestID = error.unknownOutcome?.requestID { return askAgain(requestID) }
+///     if let unknown = error.unknownOutcome { return sendAgain(requestID: unknown.requestID) }
 ///     throw error
 /// }
 /// ```
@@ -78,8 +78,30 @@ public enum CommandError<Refusal: Error>: Error {
     /// It does not settle an earlier call under the same request id that ended with `outcomeUnknown`, because the node
     /// that refuses may not have that call's entry.
     case notCommitted(Failure)
-    /// It may have happened, or may still happen. Send it again under the same request id to find out.
-    case outcomeUnknown(Failure)
+    /// It may have happened, or may still happen. Send it again with ``UnknownOutcome/requestID`` to find out.
+    case outcomeUnknown(UnknownOutcome)
+}
+
+/// Why it is not known whether a command took effect, and the request ID with which it can be repeated safely.
+public struct UnknownOutcome: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Why the call ended without a reply.
+    public var failure: Failure
+    /// Pass it as `requestID:` when you send the same command again, from any process. The command then takes effect at
+    /// most once. It is the ID that you passed, or else one that Holdfast has chosen.
+    public var requestID: String
+
+    /// Creates an unknown outcome, for example in a test.
+    public init(_ failure: Failure, requestID: String) {
+        self.failure = failure
+        self.requestID = requestID
+    }
+
+    /// The failure's code.
+    public var code: Failure.Code { failure.code }
+    /// The failure's message.
+    public var message: String { failure.message }
+    /// The message and the request ID.
+    public var description: String { "\(message) (request id: \(requestID))" }
 }
 
 /// A ``CommandError`` of any command, for code that handles them all alike, such as a middleware.
@@ -97,7 +119,7 @@ public protocol AnyCommandError: Error {
     /// Why nothing happened, other than a refusal; nil otherwise.
     var notCommitted: Failure? { get }
     /// Why it is not known whether the command took effect; nil if it is known.
-    var unknownOutcome: Failure? { get }
+    var unknownOutcome: UnknownOutcome? { get }
 }
 
 extension CommandError: AnyCommandError {
@@ -116,16 +138,14 @@ extension CommandError: AnyCommandError {
 
     /// Why it is not known whether the command took effect, with the request id to send it under again; nil if it is
     /// known.
-    public var unknownOutcome: Failure? {
-        if case .outcomeUnknown(let failure) = self { failure } else { nil }
+    public var unknownOutcome: UnknownOutcome? {
+        if case .outcomeUnknown(let unknown) = self { unknown } else { nil }
     }
+}
 
-    /// The same, with the request id under which the command was sent.
-    package func sent(under requestID: String?) -> Self {
-        guard case .outcomeUnknown(var failure) = self, let requestID else { return self }
-        failure.requestID = requestID
-        return .outcomeUnknown(failure)
-    }
+extension AnyCommandError {
+    /// Why the command has no reply; nil for a refusal.
+    package var failure: Failure? { notCommitted ?? unknownOutcome?.failure }
 }
 
 extension CommandError: Equatable where Refusal: Equatable {}
@@ -135,8 +155,7 @@ extension CommandError: CustomStringConvertible {
         switch self {
         case .refused(let refusal): "refused: \(refusal)"
         case .notCommitted(let failure): "not committed: \(failure.message)"
-        case .outcomeUnknown(let failure):
-            "outcome unknown: \(failure.message)" + (failure.requestID.map { " (request id: \($0))" } ?? "")
+        case .outcomeUnknown(let unknown): "outcome unknown: \(unknown)"
         }
     }
 }

@@ -42,6 +42,24 @@ public struct SessionRequest: Hashable, Sendable {
     }
 }
 
+extension SessionRequest {
+    /// As a generated key, this has expired. So a client that takes it for one only looks it up, and sends nothing.
+    private static var idPrefix: String { GeneratedKey.mark + "0-session:" }
+
+    /// The request ID with which a Swift caller can repeat the command.
+    package var id: String { "\(Self.idPrefix)\(client):\(opened):\(number)" }
+
+    /// The request with this `id`, which acknowledges nothing; nil for any other string.
+    package init?(id: String) {
+        guard id.utf8.starts(with: Self.idPrefix.utf8) else { return nil }
+        let parts = id.split(separator: ":")
+        guard parts.count == 4, let client = UInt64(parts[1]), let opened = Int64(parts[2]),
+            let number = Int64(parts[3]), opened >= 0, number >= 1
+        else { return nil }
+        self.init(client: client, opened: opened, number: UInt64(number), acknowledgedBelow: 1)
+    }
+}
+
 /// What the sender of a command knows about earlier attempts under the same id.
 public enum Attempt: UInt8, Hashable, Sendable {
     case first = 0

@@ -44,6 +44,8 @@ public struct EntityCommand: Hashable, Sendable {
     @usableFromInline package var isAtomic = false
     /// Whether cancelling the caller's task ends the call. It is not sent to other processes.
     @usableFromInline package var isCancellable = false
+    /// Whether the caller may repeat it under its session's number after an unknown outcome. It is not sent either.
+    @usableFromInline package var isRepeatable = false
 
     @inlinable public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?, attempt: Attempt = .first,
@@ -253,6 +255,8 @@ public struct RequestFailure: Error, Hashable, Sendable {
     public var sessionEpoch: Int64?
     /// Whether the shard has been unable to commit for a while; sent only between nodes.
     package var cannotCommit = false
+    /// With the unknown outcome of a command that `isRepeatable`: its `SessionRequest.id`. It is never sent.
+    package var requestID: String?
     fileprivate var marks = ResponseMarks()
 
     public init(_ outcome: Outcome, _ failure: Failure) {

@@ -113,12 +113,11 @@ public struct EntityReference<E: Entity>: Sendable {
     /// - Parameters:
     ///   - requestID: any text of 1 to 255 bytes without control characters; the same id sent again (also by another
     ///     process, within the kind's key window: 35 days by default) gives the first answer. By default the client
-    ///     numbers its commands itself.
+    ///     numbers its commands itself, and a route derives their IDs from its request's key.
     ///   - revision: the entity's expected revision, as from `state()`: nothing happens at another one. A command that
     ///     took effect before, under the same request id, gets its first answer.
     /// - Throws: `.refused` by the entity; `.notCommitted` if nothing happened, with `.revisionMismatch` for an entity
-    ///   that has moved on; `.outcomeUnknown` if no answer came in time, with the request id; a command without one
-    ///   cannot be sent again by its caller.
+    ///   that has moved on; `.outcomeUnknown` if no answer came in time, with the request ID for a safe retry.
     @discardableResult
     public func send<C: Command<E>>(
         _ command: C, requestID: String? = nil, ifRevision revision: UInt64? = nil
@@ -129,25 +128,48 @@ public struct EntityReference<E: Entity>: Sendable {
             let message = try command.encodedMessage(as: .codable)
             encoded = EntityCommand(
                 kind: E.kind, entity: bytes, name: message.name, payload: message.payload,
-                request: try requestID.map(RequestID.init(key:)), expectedRevision: revision)
+                request: try requestID.map(RequestID.init(id:)), expectedRevision: revision)
             if isCancellable, Task.isCancelled { throw Failure.cancelled }
             encoded.isCancellable = isCancellable
+            encoded.isRepeatable = true
         } catch {
             throw .notCommitted(error)
         }
-        let response = await channel.send(encoded, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
-        do throws(CommandError<C.Refusal>) {
-            let receipt = try C.receipt(from: CommandResponse(response, kind: E.kind))
-            // A command without a log entry has no messages or effects to wait for.
-            if let flowLimit, case .committed = response {
-                do throws(Failure) { try await wait(for: receipt, timeout: flowLimit) } catch {
-                    throw .outcomeUnknown(error)
-                }
-            }
-            return receipt
-        } catch {
-            throw error.sent(under: requestID)
+        var requestID = requestID
+        let response: Response
+        if requestID == nil, flowLimit != nil || channel.derivedKeys != nil {
+            (response, requestID) = await sendWithKey(encoded)
+        } else {
+            response = await channel.send(encoded, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
         }
+        // The session has acknowledged a reply that cannot be read. An expired key keeps its command from being repeated.
+        func retryID() -> String { requestID ?? response.failure?.requestID ?? GeneratedKey.make() }
+        let receipt = try C.receipt(from: CommandResponse(response, kind: E.kind), requestID: retryID())
+        // A command without a log entry has no messages or effects to wait for.
+        if let flowLimit, case .committed = response {
+            do throws(Failure) { try await wait(for: receipt, timeout: flowLimit) } catch {
+                throw .outcomeUnknown(UnknownOutcome(error, requestID: retryID()))
+            }
+        }
+        return receipt
+    }
+
+    /// Sends a command that a session cannot number. A route's command may be repeated by another process, and one that
+    /// waits for its messages may be repeated after the session has acknowledged its reply.
+    private func sendWithKey(_ command: EntityCommand) async -> (Response, String?) {
+        let series = DerivedKeys.Series(kind: E.kind, target: bytes, name: command.name)
+        // The commands of Holdfast's own kinds can be repeated anyway.
+        let keys = StableName.isReserved(E.kind) ? nil : channel.derivedKeys
+        let key: String
+        do throws(Failure) { key = if let keys { try await keys.begin(series) } else { GeneratedKey.next() } } catch {
+            return (.failed(RequestFailure(.invalid, error)), nil)
+        }
+        var command = command
+        command.request = .key(Array(key.utf8))
+        let response = await channel.send(command, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
+        await keys?.end(series, failure: response.failure)
+        // A generated key cannot have been used before this call.
+        return (keys == nil ? response.replayed(false) : response, key)
     }
 
     /// Sends a query, which is linearizable by default.
@@ -231,7 +253,16 @@ extension EntityReference where E: CallableEntity {
     public subscript<Call>(dynamicMember path: KeyPath<E.Calls, Call>) -> Call { E.Calls(self)[keyPath: path] }
 }
 
+extension Response {
+    fileprivate var failure: RequestFailure? { if case .failed(let failure) = self { failure } else { nil } }
+}
+
 extension RequestID {
+    /// A key, or the ID of a command that had none and ended with an unknown outcome.
+    fileprivate init(id: String) throws(Failure) {
+        if let request = SessionRequest(id: id) { self = .session(request) } else { try self.init(key: id) }
+    }
+
     /// A free-form key.
     /// - Throws: `.malformed` unless it is 1 to 255 bytes without control characters.
     package init(key: String) throws(Failure) {

@@ -9,7 +9,7 @@ extension EntityReference {
     /// try await purchases["17"].waiting(upTo: .seconds(5)).place(cents: 500)
     /// ```
     /// Otherwise they throw `.outcomeUnknown` with the code `.unfinished`: the command took effect, and the rest may
-    /// still happen. Send it again under its request id to wait again.
+    /// still happen. Send it again with the error's request ID to wait again.
     /// - Parameter limit: counts from the command's answer.
     public func waiting(upTo limit: Duration) -> EntityReference {
         var reference = self

@@ -14,6 +14,7 @@ extension GeneratedKey {
 extension ClusterAccess {
     /// - Parameter matchesKeyOnly: as `EntityReference.matchingKeyOnly()`.
     package func send(_ command: EntityCommand, matchesKeyOnly: Bool = false, timeout: Duration) async -> Response {
+        if case .session? = command.request { return await repeatInSession(command, timeout: timeout) }
         var response = await performWhileRemembered(command, timeout: timeout)
         if response.needsLookup(matchingKeyOnly: matchesKeyOnly) {
             response = await storedResponse(of: command.entity, underKeyOf: command, timeout: timeout) ?? response
@@ -30,6 +31,15 @@ extension ClusterAccess {
         let outcome = AtomicResponse(response, to: request)
         guard response.needsLookup(matchingKeyOnly: matchesKeyOnly) else { return outcome }
         return await storedResponse(to: request, underKeyOf: command, timeout: timeout) ?? outcome
+    }
+
+    /// Repeats a command whose outcome is unknown. Only the shard's decision about its number can settle that.
+    private func repeatInSession(_ command: EntityCommand, timeout: Duration) async -> Response {
+        var command = command
+        command.attempt = .again
+        let response = await perform(.command(command), timeout: timeout)
+        guard case .failed(let failure) = response, failure.saysNothingHappened else { return response }
+        return .failed(failure.withEarlierAttempt)
     }
 
     /// The retries of one call must not outlast its generated key either.

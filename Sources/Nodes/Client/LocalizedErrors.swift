@@ -18,6 +18,11 @@ extension CommandError: LocalizedError {
     public var errorDescription: String? { description }
 }
 
+extension UnknownOutcome: LocalizedError {
+    /// The same as `description`.
+    public var errorDescription: String? { description }
+}
+
 extension AtomicRefusal: LocalizedError {
     /// The same as `description`.
     public var errorDescription: String? { description }

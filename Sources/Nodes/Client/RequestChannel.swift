@@ -14,9 +14,12 @@ package protocol RequestSender: ClusterAccess {
     ///
     /// Cancelling the task ends a read, but not a request that changes something.
     func perform(_ request: Request, timeout: Duration) async -> Response
+    /// The keys for commands that have none; nil unless they are sent for an HTTP request with a key.
+    var derivedKeys: DerivedKeys? { get }
 }
 
 extension RequestSender {
+    package var derivedKeys: DerivedKeys? { nil }
     package var requestChannel: RequestChannel { RequestChannel(self) }
 }
 

@@ -9,7 +9,7 @@ internal import ServiceLifecycle
 /// Uses the types of swift-http-types, as Hummingbird does:
 ///
 /// ```swift
-/// let entities = try EntityRoutes(node: node)
+/// let entities = try EntityRoutes(node: node, tokensFile: "tokens.json")
 /// for method in [HTTPRequest.Method.get, .head, .post, .delete] {
 ///     router.on("v1/**", method: method) { request, _ in
 ///         let body = try await request.body.collect(upTo: 1 << 20)
@@ -32,12 +32,24 @@ public final class EntityRoutes: Sendable {
     private let loop: GatewayLoop
     private let ticking: Task<Void, Never>
 
+    /// Serves only requests with one of the tokens in this file.
+    /// - Throws: `NodeError.configuration` for an invalid file.
+    public convenience init(node: Node, tokensFile: String) throws(NodeError) {
+        var configuration = GatewayConfiguration(address: "127.0.0.1:0")
+        configuration.tokensFile = tokensFile
+        try self.init(node: node, configuration: configuration)
+    }
+
     /// - Parameter configuration: its address and connection settings are ignored, as the application's server has its
-    ///   own. Without `tokensFile`, every request that the server passes on is allowed.
-    /// - Throws: `NodeError.configuration` for an invalid route or file of tokens.
-    public init(
-        node: Node, configuration: GatewayConfiguration = GatewayConfiguration(address: "127.0.0.1:0")
-    ) throws(NodeError) {
+    ///   own. It needs a `tokensFile`, or else `isInsecureAllowed`, which allows every request that the server passes on.
+    /// - Throws: `NodeError.configuration` if it has neither, and for an invalid route or file of tokens.
+    public init(node: Node, configuration: GatewayConfiguration) throws(NodeError) {
+        guard configuration.tokensFile != nil || configuration.isInsecureAllowed else {
+            throw NodeError(
+                .configuration,
+                "`EntityRoutes` without tokens would let every caller change and erase entities. Set `tokensFile`, "
+                    + "or `isInsecureAllowed` if your server authorizes these requests itself")
+        }
         responder = Responder(
             node, configuration, access: try GatewayPort.access(configuration),
             application: try ApplicationRoutes(configuration.routes), security: node.security,

@@ -43,7 +43,7 @@ public struct GatewayConfiguration: Sendable {
     /// The file of the accepted tokens. Without it, everybody who can reach the port may do everything.
     public var tokensFile: String?
     /// Accepts any Host field without tokens or TLS. Otherwise a gateway on loopback refuses foreign host names, as
-    /// other sites could use them to reach it through a visitor's browser.
+    /// other sites could use them to reach it through a visitor's browser, and ``EntityRoutes`` requires tokens.
     public var isInsecureAllowed = false
     /// Sites whose pages may use the node from a browser, such as `https://shop.example`. They still need tokens.
     public var origins: Set<String> = []

@@ -178,7 +178,7 @@ struct LoadTable: Sendable {
         try await patiently { () async throws(Failure) in
             do throws(CommandError<C.Refusal>) { return try await records[id].send(command).reply } catch {
                 // These commands can be repeated, so it does not matter whether this one had an effect.
-                throw error.notCommitted ?? error.unknownOutcome ?? .unexpectedAnswer
+                throw error.failure ?? .unexpectedAnswer
             }
         }
     }

@@ -7,9 +7,12 @@ package import ServiceLifecycle
 /// ```swift
 /// HTTPRoute.post("/accounts/{id}/deposits") { request in
 ///     let account = request.entities(BankAccount.self)[try request.parameter("id")]
-///     return try await account.send(request.body(as: Deposit.self), requestID: request.idempotencyKey).reply
+///     return try await account.send(request.body(as: Deposit.self)).reply
 /// }
 /// ```
+/// If the request has an `Idempotency-Key`, the handler's commands get keys that are derived from it, so a client can
+/// retry safely.
+///
 /// A thrown `CommandError` or `Failure` gets the same answer as from the built-in operations. Any other error, except a
 /// ``Rejection``, is logged and answered with 500.
 public struct HTTPRoute: Sendable {
@@ -139,16 +142,17 @@ extension HTTPRoute {
         /// A header field, by its name in any case.
         public func header(_ name: String) -> String? { field(name) }
 
-        /// The `Idempotency-Key`. Pass it as a command's `requestID`, so that the client can retry safely.
+        /// The `Idempotency-Key`. Commands without a `requestID` derive theirs from it.
         public var idempotencyKey: String? { header("Idempotency-Key") }
 
         /// The body, decoded from JSON. An empty one counts as `{}`.
         /// - Throws: `.malformed`, also for a member that the type does not have,
-        ///   unless it is a command that ignores those.
+        ///   unless it is a command that ignores those, and for a number in place of a `Date`.
         public func body<Body: Decodable>(as type: Body.Type) throws -> Body {
             let isWhole = (type as? any Command.Type)?.ignoresUnknownMembers != true
             do throws(JSONError) {
-                return try JSON.decode(type, from: body.isEmpty ? Array("{}".utf8) : body, isWhole: isWhole)
+                let json = body.isEmpty ? Array("{}".utf8) : JSON.markedAsExternal(body)
+                return try JSON.decode(type, from: json, isWhole: isWhole)
             } catch {
                 throw Failure(.malformed, "the body cannot be read: \(error)")
             }

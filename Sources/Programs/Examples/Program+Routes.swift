@@ -8,7 +8,7 @@ extension Program {
     static let deposit = HTTPRoute.post("/accounts/{id}/deposits") { request in
         let account = request.entities(BankAccount.self)[try request.parameter("id")]
         let deposit = try request.body(as: BankAccount.Deposit.self)
-        return ["balance": try await account.send(deposit, requestID: request.idempotencyKey).reply]
+        return ["balance": try await account.send(deposit).reply]
     }
 
     static let richest = HTTPRoute.get("/accounts/richest") { request in

@@ -47,6 +47,11 @@ struct Call: Sendable {
         return false
     }
 
+    /// The number under which the caller may send the command again after the call has ended.
+    var repeatableNumber: SessionRequest? {
+        if case .command(let command) = request, command.isRepeatable { numbered } else { nil }
+    }
+
     /// Assigns a command's request id: once, unless the shard has forgotten the session. Nil: it needs another one.
     mutating func identify(as id: SessionRequest?) { numbered = id }
 

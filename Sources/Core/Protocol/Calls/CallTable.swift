@@ -220,7 +220,11 @@ public struct CallTable: Sendable {
 
     private mutating func finish(_ position: Int, _ response: Response, _ now: Instant) {
         let (shard, numbered) = (slots[position].call.shard, slots[position].call.numbered)
-        outputs.append(.finish(slots[position].id, response))
+        if case .failed(let failure) = response, failure.outcome == .unknown {
+            outputs.append(.finish(slots[position].id, .failed(leaveOpen(position, after: failure))))
+        } else {
+            outputs.append(.finish(slots[position].id, response))
+        }
         remove(position)
         guard let numbered else { return }
         var next = queues[shard]?.end(numbered)
@@ -259,6 +263,18 @@ public struct CallTable: Sendable {
         if queues[shard] == nil { addQueue(to: shard) }
         // Otherwise an earlier call has renewed it already.
         if queues[shard]?.session.client == old.client { queues[shard]?.renew(at: sessionEpoch, &generator) }
+    }
+
+    /// Lets the caller repeat a command whose outcome is unknown. A later command in its session would acknowledge it,
+    /// and the shard would drop its reply. So later commands get a new session.
+    /// - Returns: the failure with the ID for the retry.
+    @inline(never)
+    private mutating func leaveOpen(_ position: Int, after failure: RequestFailure) -> RequestFailure {
+        guard let numbered = slots[position].call.repeatableNumber else { return failure }
+        renew(slots[position].call.shard, numbered, at: numbered.opened)
+        var failure = failure
+        failure.requestID = numbered.id
+        return failure
     }
 
     // MARK: Slots

@@ -5,7 +5,7 @@ package import HoldfastProtocol
 /// A command for one entity, as part of an atomic request.
 public struct AtomicCommand<E: Entity, Reply: Sendable>: Sendable {
     package let addressed: AddressedCommand<E>
-    let receipt: @Sendable (CommandResponse) throws(Failure) -> Receipt<Reply>
+    let receipt: @Sendable (CommandResponse, _ requestID: String) throws(UnknownOutcome) -> Receipt<Reply>
 
     /// - Parameters:
     ///   - command: what the entity decides.
@@ -13,9 +13,10 @@ public struct AtomicCommand<E: Entity, Reply: Sendable>: Sendable {
     ///   - revision: if the entity is at another revision, the whole request has no effect.
     public static func send<C: Command<E>>(_ command: C, to id: String, ifRevision revision: UInt64? = nil) -> Self
     where C.Reply == Reply {
-        Self(addressed: AddressedCommand(command, to: id, ifRevision: revision)) { response throws(Failure) in
-            do throws(CommandError<C.Refusal>) { return try C.receipt(from: response) } catch {
-                throw error.unknownOutcome ?? .unexpectedAnswer
+        Self(addressed: AddressedCommand(command, to: id, ifRevision: revision)) {
+            response, requestID throws(UnknownOutcome) in
+            do throws(CommandError<C.Refusal>) { return try C.receipt(from: response, requestID: requestID) } catch {
+                throw error.unknownOutcome ?? UnknownOutcome(.unexpectedAnswer, requestID: requestID)
             }
         }
     }

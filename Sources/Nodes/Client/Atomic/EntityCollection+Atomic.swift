@@ -27,8 +27,9 @@ extension EntityCollection {
     ) async throws(CommandError<AtomicRefusal>) -> (repeat Receipt<each Reply>) {
         var addressed: [AddressedCommand<E>] = []
         repeat addressed.append((each commands).addressed)
-        var responses = try await send(addressed, requestID: requestID)[...]
-        return (repeat try Self.receipt(of: each commands, responses.removeFirst(), requestID))
+        let sent = try await send(addressed, requestID: requestID)
+        var responses = sent.responses[...]
+        return (repeat try Self.receipt(of: each commands, responses.removeFirst(), sent.requestID))
     }
 
     /// Sends a list of commands that have the same type of reply, so that all of them take effect or none does.
@@ -37,8 +38,9 @@ extension EntityCollection {
         _ commands: [AtomicCommand<E, Reply>], requestID: String? = nil
     ) async throws(CommandError<AtomicRefusal>) -> [Receipt<Reply>] {
         var receipts: [Receipt<Reply>] = []
-        for (command, response) in zip(commands, try await send(commands.map(\.addressed), requestID: requestID)) {
-            receipts.append(try Self.receipt(of: command, response, requestID))
+        let sent = try await send(commands.map(\.addressed), requestID: requestID)
+        for (command, response) in zip(commands, sent.responses) {
+            receipts.append(try Self.receipt(of: command, response, sent.requestID))
         }
         return receipts
     }
@@ -68,32 +70,38 @@ extension EntityCollection {
     }
 
     private func send(_ commands: [AddressedCommand<E>], requestID: String?) async throws(CommandError<AtomicRefusal>)
-        -> [Response]
+        -> (responses: [Response], requestID: String)
     {
         let request: AtomicRequest
-        let key: RequestID?
+        let keys = requestID == nil ? channel.derivedKeys : nil
+        let key: String
         do throws(Failure) {
             request = try AtomicRequest(commands)
-            key = try requestID.map(RequestID.init(key:))
+            if let requestID { _ = try RequestID(key: requestID) }
             if isCancellable, Task.isCancelled { throw Failure.cancelled }
+            if let keys { key = try await keys.begin(.atomic(request)) } else { key = requestID ?? GeneratedKey.next() }
         } catch {
             throw .notCommitted(error)
         }
-        var command = request.command(key: key ?? .key(Array(GeneratedKey.next().utf8)))
+        var command = request.command(key: .key(Array(key.utf8)))
         command.isCancellable = isCancellable
         let outcome = await channel.send(request, as: command, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
+        if let keys {
+            let failure: RequestFailure? = if case .failed(let failure) = outcome { failure } else { nil }
+            await keys.end(.atomic(request), failure: failure)
+        }
         switch outcome {
         case .succeeded(let responses):
             do throws(Failure) { try await waitForFlows(of: request, responses) } catch {
-                throw CommandError<AtomicRefusal>.outcomeUnknown(error).sent(under: requestID)
+                throw .outcomeUnknown(UnknownOutcome(error, requestID: key))
             }
-            // Only the caller's own key can have been used before this call.
-            return key == nil ? responses.map { $0.replayed(false) } : responses
+            // A generated key cannot have been used before this call.
+            return (requestID == nil && keys == nil ? responses.map { $0.replayed(false) } : responses, key)
         case .refused(let position, let refusal):
             let reason = commands[position].command.reason(in: refusal)
             throw .refused(AtomicRefusal(index: position, id: commands[position].id, reason: reason))
         case .failed(let failed) where failed.outcome == .unknown:
-            throw CommandError<AtomicRefusal>.outcomeUnknown(failed.failure).sent(under: requestID)
+            throw .outcomeUnknown(UnknownOutcome(failed.failure, requestID: key))
         case .failed(let failed): throw .notCommitted(failed.failure)
         }
     }
@@ -108,11 +116,13 @@ extension EntityCollection {
         }
     }
 
-    private static func receipt<Reply>(of command: AtomicCommand<E, Reply>, _ response: Response, _ requestID: String?)
+    private static func receipt<Reply>(of command: AtomicCommand<E, Reply>, _ response: Response, _ requestID: String)
         throws(CommandError<AtomicRefusal>) -> Receipt<Reply>
     {
-        do throws(Failure) { return try command.receipt(CommandResponse(response, kind: E.kind)) } catch {
-            throw CommandError<AtomicRefusal>.outcomeUnknown(error).sent(under: requestID)
+        do throws(UnknownOutcome) {
+            return try command.receipt(CommandResponse(response, kind: E.kind), requestID)
+        } catch {
+            throw .outcomeUnknown(error)
         }
     }
 

@@ -205,7 +205,7 @@ public struct ConsumerService<E: Entity>: Service {
         var description: String {
             let text = "the handler threw at revision \(change.revision) of “\(change.id)”: \(cause)"
             guard let error = cause as? any AnyCommandError else { return text }
-            let code = (error.notCommitted ?? error.unknownOutcome)?.code
+            let code = error.failure?.code
             guard code == .conflict || code == .unreadableReply else { return text }
             return text + ". If a rollout has changed the command or its reply, an earlier version may have taken this "
                 + "step: see `matchingKeyOnly()`"

@@ -180,7 +180,8 @@ package struct ConsumerTable: Sendable {
             case .refused(let refusal): throw Self.failure(refusal, name)
             case .notCommitted(let failure): throw failure
             // All these commands can be repeated safely, so it does not matter whether this attempt had an effect.
-            case .outcomeUnknown(let failure):
+            case .outcomeUnknown(let unknown):
+                let failure = unknown.failure
                 throw Failure(.timedOut, failure.message, retryAfterMilliseconds: failure.retryAfterMilliseconds ?? 100)
             }
         }

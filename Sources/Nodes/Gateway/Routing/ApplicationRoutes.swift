@@ -111,7 +111,7 @@ extension HTTPRoute {
             // A new task leaves the gateway's threads, where a handler that blocks would delay health checks.
             return try Answer(await Task { try await handler(request) }.value)
         } catch {
-            guard let known = Self.answer(to: error) else {
+            guard let known = Self.answer(to: error, hasKey: cluster.derivedKeys != nil) else {
                 api.responder.configuration.logger.error(
                     "a route's handler failed", metadata: ["route": "\(method) \(path)", "error": "\(error)"])
                 throw GatewayError(
@@ -126,9 +126,10 @@ extension HTTPRoute {
         }
     }
 
-    private static func answer(to error: any Error) -> GatewayError? {
+    private static func answer(to error: any Error, hasKey: Bool) -> GatewayError? {
         switch error {
-        case let error as any AnyCommandError: error.answer
+        case let error as any AnyCommandError: error.answer(hasKey: hasKey)
+        case let error as UnknownOutcome: CommandError<Never>.outcomeUnknown(error).answer(hasKey: hasKey)
         case is Failure, is FeedError: GatewayError(error)
         case let error as Rejection where (400...599).contains(error.status):
             GatewayError(HTTPResponse.Status(code: error.status), error.code, error.message)
@@ -159,29 +160,33 @@ extension Answer {
 }
 
 extension AnyCommandError {
-    fileprivate var answer: GatewayError? {
+    /// - Parameter hasKey: whether the HTTP request has an idempotency key.
+    fileprivate func answer(hasKey: Bool) -> GatewayError? {
         if let refusal = anyRefusal {
             return .refused("\(refusal)", json: (refusal as? any Encodable).flatMap { try? JSON.encode($0) })
         }
-        guard let failure = unknownOutcome else { return notCommitted.map { GatewayError($0) } }
-        if failure.code == .unfinished { return GatewayError(failure) }
+        guard let unknown = unknownOutcome else { return notCommitted.map { GatewayError($0) } }
+        if unknown.code == .unfinished { return GatewayError(unknown.failure) }
+        let isSafe = hasKey || !unknown.requestID.hasPrefix(GeneratedKey.mark)
         return .outcomeUnknown(
-            failure.message
-                + (failure.requestID == nil ? " (It had no request id, so a retry would be a new command.)" : ""))
+            unknown.message
+                + (isSafe ? "" : " (It came without an Idempotency-Key, so a retry would be a new command.)"))
     }
 }
 
-/// The cluster for one request's handler: names the caller in its commands, and notes whether any took effect.
+/// The cluster for one request's handler: gives its commands their caller and keys, and notes whether any took effect.
 private final class HandlerCluster: RequestSender {
     let backend: any GatewayBackend
     let caller: String?
     let traceparent: Traceparent?
+    let derivedKeys: DerivedKeys?
     let mayHaveChanged = Atomic(false)
 
     init(_ request: APIRequest) {
         backend = request.backend
         caller = request.caller?.name
         traceparent = request.fields.traceparent
+        derivedKeys = request.fields[.idempotencyKey].map { DerivedKeys(requestKey: $0) }
     }
 
     func perform(_ request: Request, timeout: Duration) async -> Response {

@@ -147,7 +147,7 @@ extension CommandFailure {
         switch error {
         case .refused(let refusal): self.init(.refused, "refused", "\(refusal)", requestID: requestID)
         case .notCommitted(let failure): self.init(failure, requestID: requestID)
-        case .outcomeUnknown(let failure): self.init(unknown: failure, requestID: requestID)
+        case .outcomeUnknown(let unknown): self.init(unknown: unknown.failure, requestID: requestID)
         }
     }
 }

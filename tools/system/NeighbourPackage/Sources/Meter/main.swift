@@ -26,7 +26,7 @@ func makeRouter(_ counters: EntityCollection<Counter>) -> Router<BasicRequestCon
             case .notCommitted(let failure) where failure.code == .malformed:
                 throw HTTPError(.badRequest, message: failure.message)
             case .notCommitted(let failure): throw HTTPError(.serviceUnavailable, message: failure.message)
-            case .outcomeUnknown(let failure): throw HTTPError(.gatewayTimeout, message: failure.message)
+            case .outcomeUnknown(let unknown): throw HTTPError(.gatewayTimeout, message: unknown.message)
             }
         }
     }

@@ -23,7 +23,9 @@ router.get("visit/:name") { _, context in
     let receipt = try await counters[name].send(Counter.Increment(by: 1))
     return "\(count) \(receipt.reply)"
 }
-let entities = try EntityRoutes(node: node)
+var http = GatewayConfiguration(address: "127.0.0.1:0")
+http.isInsecureAllowed = true
+let entities = try EntityRoutes(node: node, configuration: http)
 for method in [HTTPRequest.Method.get, .head, .post, .delete] {
     router.on("v1/**", method: method) { request, _ in
         let body = try await request.body.collect(upTo: 1 << 20)
