@@ -11,7 +11,7 @@ const customers = 1_000;
 const limit = 1e15;
 
 function holdfastJobs() {
-  const client = new (require("holdfast").Client)(address, transport === "fetch" ? {} : { transport });
+  const client = new (require("holdfast").Client)(address, { transport });
   return {
     increment: (customer, key) => client.counter(`bench-${customer}`).add({ by: 1 }, { key }),
     read: (customer) => client.counter(`bench-${customer}`).balance(),

@@ -268,7 +268,7 @@ def test_javascript_keeps_a_framework_from_caching_its_reads() -> None:
     program = """
         const send = fetch;
         globalThis.fetch = (target, options) => (console.log(options.cache), send(target, options));
-        await client.counter("a").balance();"""
+        await new Client(url, { transport: "fetch" }).counter("a").balance();"""
     with mocks.running(["mock"], mocks.Script([mocks.ok])) as [url]:
         assert javascript(program, url) == "no-store\n"
 

@@ -124,7 +124,7 @@ def test_a_call_stops_retrying_once_its_key_may_be_forgotten(monkeypatch: pytest
             Date.now = () => now;
             const { fetch } = globalThis;
             globalThis.fetch = (...request) => fetch(...request).finally(() => (now += 250_000, attempts++));
-            const patient = new Client(url, { timeoutMilliseconds: 3_600_000 });
+            const patient = new Client(url, { timeoutMilliseconds: 3_600_000, transport: "fetch" });
             await assert.rejects(patient.counter("a").add({ by: 1 }), { name: "OutcomeUnknown" });
             assert.equal(attempts, 3);"""
         assert javascript(program, url) == ""

@@ -146,7 +146,7 @@ def test_only_the_default_time_out_pauses_while_the_queue_moves(
         globalThis.fetch = (...all) => send(...all).finally(() => {{ seconds += 10; }});
         globalThis.setInterval = () => {{}};
         const timeoutMilliseconds = {timeout * 1_000 if timeout else "undefined"};
-        const narrow = new Client(url, {{ connectionsMax: 1, timeoutMilliseconds }});
+        const narrow = new Client(url, {{ connectionsMax: 1, timeoutMilliseconds, transport: "fetch" }});
         const all = await Promise.allSettled([1, 2, 3, 4, 5].map(() => narrow.counter("a").balance()));
         console.log(all[4].reason?.name ?? "int");"""
     with mocks.running(["mock"], Script(answers)) as [url]:

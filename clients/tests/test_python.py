@@ -14,7 +14,6 @@ from typing import Any
 import holdfast
 import mocks
 import pytest
-import vcr  # type: ignore[import-untyped]
 from holdfast import AsyncClient, Client, IncompleteBatch, OutcomeUnknown, Refused, key_of
 from holdfast.testing import LocalCluster
 
@@ -128,18 +127,6 @@ def test_the_blocking_client_leaves_a_node_that_reads_no_body() -> None:
 async def balance(client: Client | AsyncClient) -> int:
     reply = client.counter("a").balance()
     return reply if isinstance(reply, int) else await reply
-
-
-@pytest.mark.parametrize("client_type", [Client, AsyncClient])
-def test_vcrpy_records_and_replays(client_type: type[Client | AsyncClient], tmp_path: Path) -> None:
-    script = mocks.Script([mocks.ok])
-    with mocks.running(["mock"], script) as urls:
-        client = client_type(urls)
-        assert asyncio.run(balance(client)) == 1
-        for _ in range(2):
-            with vcr.use_cassette(tmp_path / "cassette.yaml"):
-                assert asyncio.run(balance(client)) == 1
-    assert len(script.seen) == 2
 
 
 @pytest.mark.parametrize("client_type", [Client, AsyncClient])

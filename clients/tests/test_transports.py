@@ -1,21 +1,19 @@
-"""The exchange below the retries: forms of responses, proxies, TLS, and tools that hook an HTTP library."""
+"""The exchange below the retries: forms of responses, connections, proxies and TLS."""
 
 import asyncio
 import contextlib
-import functools
-import http.client
 import json
 import shutil
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import aiohttp
 import holdfast
 import mocks
 import pytest
@@ -46,8 +44,10 @@ BROKEN = {
     "half a chunked body": OK + CHUNKED[:-9],
     "a chunk of no size": OK + b"Transfer-Encoding: chunked\r\n\r\nzz\r\n\r\n",
     "a chunk of absurd size": OK + b"Transfer-Encoding: chunked\r\n\r\n" + b"f" * 30 + b"\r\n\r\n",
+    "a body of negative size": OK + b"Content-Length: -1\r\n\r\n",
     "a body of absurd size": OK + b"Content-Length: " + b"9" * 30 + b"\r\n\r\n",
 }
+EVENT = 'data: {"id": "a"}\nid: first\n\n'
 
 
 def raw(response: bytes, is_last: bool) -> Answer:
@@ -79,6 +79,17 @@ def test_python_reads_a_response_however_it_is_split(form: str) -> None:
         *earlier, answer = map(response.take, chunks + [b""] * (form == "ended by closing"))
         assert not any(earlier) and answer
         assert (answer.status, answer.text.strip(), response.is_reusable) == (200, BODY, not is_last)
+    stream = _Response(wants_stream=True)
+    events = data.replace(b"200 OK\r\n", b"200 OK\r\nContent-Type: text/event-stream\r\n")
+    parts = [stream.pop_text() for byte in events if stream.take(bytes([byte]))]
+    assert (b"".join(parts).strip(), max(map(len, parts))) == (BODY, 1)
+
+
+def test_python_waits_neither_for_a_body_that_cannot_come_nor_for_an_endless_line() -> None:
+    assert _Response().take(b"HTTP/1.1 204 No Content\r\n\r\n")
+    for start in (OK, OK + b"Transfer-Encoding: chunked\r\n\r\n"):
+        with pytest.raises(ConnectionError, match="not HTTP"):
+            _Response().take(start + b"0" * 100_000)
 
 
 @pytest.mark.parametrize("form", BROKEN)
@@ -130,38 +141,52 @@ def balance(own: Client | AsyncClient) -> Any:
         return str(error)
 
 
-@pytest.mark.parametrize(
-    ("client_type", "owner", "name"),
-    [
-        (Client, http.client.HTTPConnection, "putrequest"),
-        (Client, http.client.HTTPConnection, "getresponse"),
-        (AsyncClient, aiohttp.ClientSession, "__init__"),
-        (AsyncClient, aiohttp.ClientSession, "_request"),
-    ],
-)
-def test_python_uses_its_http_library_only_while_a_tool_hooks_it(
-    client_type: type[Client | AsyncClient], owner: type, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    original, calls = getattr(owner, name), []
+def test_python_needs_no_http_library() -> None:
+    program = """if True:
+        import sys
+        sys.modules["aiohttp"] = sys.modules["http.client"] = None
+        import asyncio, holdfast
+        async def follow():
+            return await anext(holdfast.AsyncClient(sys.argv[1]).counter.follow())
+        print(next(holdfast.Client(sys.argv[1]).counter.follow())["id"], asyncio.run(follow())["id"])"""
+    with mocks.running(["mock"], Script([mocks.stream(EVENT, mocks.never)])) as urls:
+        assert subprocess.check_output([sys.executable, "-c", program, *urls], text=True) == "a a\n"
 
-    @functools.wraps(original)
-    def traced(*arguments: Any, **named: Any) -> Any:
-        calls.append(name)
-        return original(*arguments, **named)
 
-    script = Script([ok])
+def test_a_stream_waits_for_a_slow_task() -> None:
+    has_begun, has_sent = threading.Event(), threading.Event()
+
+    def go_on(exchange: Exchange) -> None:
+        has_begun.wait(mocks.WAIT_SECONDS)
+        exchange.wfile.write(f"{len(EVENT):x}\r\n{EVENT}\r\n".encode())
+        has_sent.set()
+        mocks.never(exchange)
+
+    async def main(own: AsyncClient) -> None:
+        events = own.counter.follow()
+        await anext(events)
+        has_begun.set()
+        await asyncio.to_thread(has_sent.wait, mocks.WAIT_SECONDS)
+        await anext(events)
+
+    script = Script([mocks.stream(EVENT, go_on)])
     with mocks.running(["mock"], script) as urls:
-        own = client_type(urls)
-        assert balance(own) == 1
-        with monkeypatch.context() as patch:
-            patch.setattr(owner, name, traced)
-            assert balance(own) == 1
-        assert balance(own) == 1
-    assert name in calls
-    assert [each.headers["User-Agent"] == "holdfast-python" for each in script.seen] == [True, False, True]
+        asyncio.run(main(AsyncClient(urls)))
+    assert len(script.seen) == 1
 
 
-def test_javascript_uses_fetch_unless_it_is_asked_for_node_http_and_has_it() -> None:
+@pytest.mark.parametrize("client_type", [Client, AsyncClient])
+def test_no_argument_of_python_changes_the_form_of_a_request(client_type: type[Client | AsyncClient]) -> None:
+    script = Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        counter: Any = client_type(f"{url}/a b/ü%2F").counter("a")
+        with pytest.raises(ValueError, match="control character"):
+            asyncio.run(resolved(counter.add(1, if_revision="1\r\nA: b")))
+        asyncio.run(resolved(counter.add(1)))
+    assert [each.path for each in script.seen] == ["/a%20b/%C3%BC%2F/v1/entities/counter/a/add"]
+
+
+def test_javascript_uses_fetch_only_on_request_or_outside_node() -> None:
     program = """
         const send = fetch;
         let count = 0;
@@ -171,15 +196,47 @@ def test_javascript_uses_fetch_unless_it_is_asked_for_node_http_and_has_it() -> 
           await new Client(url, options).counter("a").balance();
           return count;
         };
-        assert.equal(await fetches({}), 1);
-        assert.equal(await fetches({ transport: "node:http" }), process.getBuiltinModule ? 0 : 1);
+        assert.equal(await fetches({}), process.getBuiltinModule ? 0 : 1);
+        assert.equal(await fetches({ transport: "fetch" }), 1);
         for (const transport of ["fetch", "node:http"]) {
           await assert.rejects(new Client(url, { transport }).counter("a").add({ by: 1 }, { key: "ключ" }), TypeError);
         }
+        Object.defineProperty(globalThis, "navigator", { value: { userAgent: "Cloudflare-Workers" } });
+        assert.equal(await fetches({}), 1);
         delete process.getBuiltinModule;
         assert.equal(await fetches({ transport: "node:http" }), 1);"""
     with mocks.running(["mock"], Script([ok])) as [url]:
         assert javascript(program, url) == ""
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        "now += 60_000",
+        "await own().close()",
+        "socket.end()",
+        "socket.resetAndDestroy()",
+        "socket.write('HTTP/1.1 408')",
+    ],
+)
+def test_the_clients_of_node_share_a_connection_until_it_is_old_closed_or_written_to(end: str) -> None:
+    program = """
+        if (!process.getBuiltinModule) process.exit();
+        const [{ NO_KEY }, { createServer }] = [await import("holdfast"), await import("node:http")];
+        let [now, sockets] = [0, []];
+        performance.now = () => now;
+        const server = createServer((request, response) => (sockets.push(request.socket), response.end('BODY')));
+        await new Promise((resume) => server.listen(0, "127.0.0.1", resume));
+        const own = () => new Client(`http://127.0.0.1:${server.address().port}`);
+        const add = () => own().counter("a").add(1, { key: NO_KEY });
+        await add().then(add);
+        const [socket] = sockets;
+        END;
+        for (let turn = 0; turn < 10; turn++) await new Promise(setImmediate);
+        await add();
+        assert.deepEqual(sockets.map((each) => each === socket), [true, true, false]);
+        process.exit();"""
+    assert javascript(program.replace("BODY", BODY.decode()).replace("END", end), "http://127.0.0.1:1") == ""
 
 
 def test_node_http_leads_past_a_paused_address() -> None:
@@ -191,7 +248,7 @@ def test_node_http_leads_past_a_paused_address() -> None:
         dns.lookup = (host, options, done) => (host === "nodes.test" ? done(null, both) : lookup(host, options, done));
         // If this process stalled while it connects, Node.js would go on to the second address by itself.
         process.getBuiltinModule("node:net").setDefaultAutoSelectFamilyAttemptTimeout(2 ** 30);
-        const named = new Client(url.replace("127.0.0.1", "nodes.test"), { transport: "node:http" });
+        const named = new Client(url.replace("127.0.0.1", "nodes.test"));
         // Spares the test the 12 s of a first attempt.
         named._caller.timeout = 0;
         await assert.rejects(named.counter("a").balance(), { name: "NotCommitted" });
@@ -328,6 +385,16 @@ def test_an_error_of_tls_is_reported_as_one(
     with mocks.running(["mock" if fault == "plain HTTP" else "untrusted"], Script([ok]), served) as [url]:
         messages = failures(url.replace("http:", "https:"), served if fault == "expired" else certificate, monkeypatch)
     assert len(messages) == 4 and all("TLS failed" in each and advice in each for each in messages), messages
+
+
+def test_tls_names_the_host_and_checks_its_name(certificate: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    names: set[str | None] = set()
+    server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server.load_cert_chain(certificate)
+    server.sni_callback = lambda _socket, name, _context: names.add(name)
+    with mocks.running(["untrusted"], Script([ok]), server) as [url]:
+        messages = failures(url.replace("127.0.0.1", "localhost"), certificate, monkeypatch)
+    assert names == {"localhost"} and ["Check the host's name" in each for each in messages] == [True] * 4, messages
 
 
 @pytest.mark.parametrize("client_type", [Client, AsyncClient])

@@ -19,7 +19,8 @@ from systems import HERE, KEYS, Holdfast, Redis, Sample
 
 ROOT = HERE.parents[1]
 PEERS = ROOT / ".build/bench/clients"
-REQUIREMENTS = ["aiohttp==3.14.5", "asyncpg==0.32.0", "limits==5.8.0", "psycopg[binary]==3.3.11", "redis==8.2.1"]
+REQUIREMENTS = [
+    "aiohappyeyeballs==2.7.1", "asyncpg==0.32.0", "limits==5.8.0", "psycopg[binary]==3.3.11", "redis==8.2.1"]
 # Each job, with the calls of one measurement for each of --seconds.
 JOBS = {"increment": 500, "read": 500, "metered": 250, "paid": 125}
 CALLERS = {"blocking Python": 1, "asyncio": 16, "Node.js": 16}

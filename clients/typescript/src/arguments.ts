@@ -85,14 +85,18 @@ export function tokenField(token: string | undefined): Record<string, string> {
   return text ? { Authorization: `Bearer ${text}` } : {};
 }
 
+const randomWords = new globalThis.Uint32Array(4);
+
 /** `crypto.randomUUID` is missing in pages over plain HTTP. */
 export const randomHex = () =>
-  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  crypto.getRandomValues(randomWords).reduce((text, word) => text + word.toString(16).padStart(8, "0"), "");
 
 export function search(choices: Record<string, string | number | undefined>): string {
-  // An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
-  const given = Object.entries(choices).flatMap(([name, value]) =>
-    value === undefined || (`${value}` === "" && name !== "tag") ? [] : [`${name}=${encodeURIComponent(value)}`],
-  );
-  return given.length > 0 ? `?${given.join("&")}` : "";
+  let text = "";
+  for (const [name, value] of Object.entries(choices)) {
+    // An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
+    if (value === undefined || (`${value}` === "" && name !== "tag")) continue;
+    text += `${text ? "&" : "?"}${name}=${encodeURIComponent(value)}`;
+  }
+  return text;
 }

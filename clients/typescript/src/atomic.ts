@@ -57,7 +57,7 @@ export async function performAtomic<Result>(
     method: "POST",
     path: `/v1/atomic${search({ wait })}`,
     member: "results",
-    body: encoded({ kind, commands: parts.map((part) => ({ ...part, kind: undefined, key: undefined })) }),
+    body: encoded({ kind, commands: parts.map((part) => Object.assign(part, { kind: undefined, key: undefined })) }),
     fields: command && keyField(command),
     waitMilliseconds: 1_000 * (wait ?? 0),
     isQuick: !wait,

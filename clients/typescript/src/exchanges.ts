@@ -1,4 +1,6 @@
-// Sends one HTTP request and receives its response, with `fetch` or with `node:http`.
+// Sends one HTTP request and receives its response, with `node:http` or with `fetch`.
+
+import { now } from "./timing.js";
 
 // A node closes a connection that is idle for 120 seconds; a firewall may forget it sooner, and tell nobody.
 const idleMilliseconds = 30_000;
@@ -51,18 +53,27 @@ export function exchangeWithFetch(url: string, outgoing: _Outgoing): _Exchange {
 }
 
 // What is used of Node.js. The client must compile without its type declarations.
+interface _NodeSocket {
+  readyState: string;
+  connecting: boolean;
+  on(event: string, listener: () => void): void;
+  ref(): void;
+  unref(): void;
+  destroy(): void;
+}
 interface _NodeAgent {
-  freeSockets: Record<string, Array<{ destroy(): void }>>;
+  createConnection(options: object): _NodeSocket;
+  addRequest(request: _NodeRequest, options: { host: string }): void;
 }
 interface _NodeResponse {
   statusCode: number;
   headers: Record<string, string | undefined>;
-  setEncoding(encoding: string): void;
-  on(event: string, listener: (chunk: string) => void): void;
+  on(event: string, listener: (chunk: Uint8Array) => void): void;
   iterator(): { next(): Promise<{ done?: boolean; value?: Uint8Array }> };
 }
 interface _NodeRequest {
-  socket: { connecting: boolean } | null;
+  socket: _NodeSocket | null;
+  onSocket(socket: _NodeSocket): void;
   on(event: "error", listener: (cause: unknown) => void): void;
   on(event: "response", listener: (response: _NodeResponse) => void): void;
   end(body: string | undefined): void;
@@ -73,35 +84,88 @@ interface _NodeDNS {
   lookup(host: string, options: object, done: (error: unknown, found?: Array<{ address: string }>) => void): void;
 }
 
+const runtime = globalThis as unknown as {
+  process?: { release?: { name?: string }; getBuiltinModule?(name: string): unknown };
+  navigator?: { userAgent?: string };
+} & Record<"Buffer", { concat(chunks: Uint8Array[]): Uint8Array }>;
+
+/** Other runtimes imitate Node.js, but have their own user agent, and `fetch` is their native transport. */
+export function defaultTransport(): "node:http" | "fetch" {
+  const isNode = runtime.process?.release?.name === "node" && /^Node/.test(runtime.navigator?.userAgent ?? "Node");
+  return isNode ? "node:http" : "fetch";
+}
+
 /** Unlike an import, this does not trouble a bundler for browsers. Node.js has it since 20.16. */
-function builtInModule(name: string): unknown {
-  return (globalThis as { process?: { getBuiltinModule?(name: string): unknown } }).process?.getBuiltinModule?.(name);
+const builtInModule = (name: string) => runtime.process?.getBuiltinModule?.(name);
+
+interface _Connection {
+  socket: _NodeSocket;
+  host: string;
+  /** Undefined while a request uses it. */
+  idleSince: number | undefined;
 }
 
 /** The connections of `node:http` to one node. Idle ones do not keep the process alive. */
 export class _Connections {
-  // It leads to the requests' headers, so a logger must not see it.
+  // All clients share them, as with `fetch`, so that a program that drops its clients does not run out of files.
+  private static readonly byURL = new globalThis.Map<string, _Connections>();
+  // They lead to the requests' headers, so a logger must not see them.
+  readonly #idle: _Connection[] = [];
   readonly #agent: _NodeAgent;
   readonly #http: _NodeHTTP;
   private readonly host: string;
   private readonly hostname: string;
-  private readonly port: string;
+  private readonly port: number;
   private readonly prefix: string;
 
   private constructor(url: URL, http: _NodeHTTP) {
     this.#http = http;
-    // The queue limits their number.
-    this.#agent = new http.Agent({ keepAlive: true, timeout: idleMilliseconds, maxFreeSockets: Infinity });
+    this.#agent = new http.Agent({ keepAlive: true });
+    // The agent's own pool takes much CPU time. So it is replaced, through the same method and event as in the agents
+    // for proxies: a request takes a socket with `onSocket`, and returns it with `free`.
+    this.#agent.addRequest = (request, { host }) => request.onSocket(this.take(host));
     this.host = url.host;
     this.hostname = url.hostname.replace(/^\[|\]$/g, "");
-    this.port = url.port;
+    this.port = Number(url.port || (url.protocol === "https:" ? 443 : 80));
     this.prefix = url.pathname.replace(/\/+$/, "");
   }
 
   /** Returns undefined in a runtime without `node:http`. */
   static to(url: URL): _Connections | undefined {
     const http = builtInModule(url.protocol === "https:" ? "node:https" : "node:http") as _NodeHTTP | undefined;
-    return http && new _Connections(url, http);
+    if (http && !_Connections.byURL.has(url.href)) _Connections.byURL.set(url.href, new _Connections(url, http));
+    return http && _Connections.byURL.get(url.href);
+  }
+
+  private take(host: string): _NodeSocket {
+    for (let idle = this.#idle.pop(); idle; idle = this.#idle.pop()) {
+      const isFresh = now() < (idle.idleSince ?? 0) + idleMilliseconds;
+      if (isFresh && idle.host === host && idle.socket.readyState === "open") {
+        idle.idleSince = undefined;
+        idle.socket.ref();
+        return idle.socket;
+      }
+      idle.socket.destroy();
+    }
+    return this.connect(host);
+  }
+
+  private connect(host: string): _NodeSocket {
+    // TLS does not allow an IP address as the server's name.
+    const servername = /^[\d.]+$|:/.test(this.hostname) ? "" : this.hostname;
+    const socket = this.#agent.createConnection({ host, port: this.port, servername, noDelay: true });
+    const connection: _Connection = { socket, host, idleSince: undefined };
+    socket.on("free", () => {
+      if (socket.readyState !== "open") return socket.destroy();
+      socket.unref();
+      connection.idleSince = now();
+      this.#idle.push(connection);
+    });
+    // Bytes that no request has asked for must not become the response to the next one.
+    socket.on("data", () => connection.idleSince === undefined || socket.destroy());
+    // A request gets the errors of its connection, and those of an idle one only close it.
+    socket.on("error", () => {});
+    return socket;
   }
 
   /** With an `address`, the name stays that of the request and of the certificate. Throws for an invalid request. */
@@ -112,6 +176,7 @@ export class _Connections {
       port: this.port,
       method: outgoing.method,
       path: this.prefix + outgoing.path,
+      // A list would be cheaper, but tracing tools take it for an object, and would lose the key.
       headers: { host: this.host, "user-agent": "holdfast-node", ...outgoing.headers },
     });
     let fail = (_cause: unknown) => {};
@@ -125,11 +190,12 @@ export class _Connections {
           const chunks = response.iterator();
           return resolve({ ...received, read: () => chunks.next() });
         }
-        response.setEncoding("utf8");
-        response.on("data", (chunk) => {
-          received.text += chunk;
+        const chunks: Uint8Array[] = [];
+        response.on("data", (chunk) => chunks.push(chunk));
+        response.on("end", () => {
+          received.text = `${chunks.length === 1 ? chunks[0] : runtime.Buffer.concat(chunks)}`;
+          resolve(received);
         });
-        response.on("end", () => resolve(received));
       });
     });
     request.end(outgoing.body);
@@ -154,6 +220,6 @@ export class _Connections {
   }
 
   closeIdle(): void {
-    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket.destroy();
+    for (const { socket } of this.#idle.splice(0)) socket.destroy();
   }
 }

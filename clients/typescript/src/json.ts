@@ -17,12 +17,13 @@ export function encoded(document: unknown): string {
   // A large integer passes through `JSON` as a text, after a random mark that no real text has.
   let mark = "";
   const text = JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
+    if (typeof value === "string" || value === undefined || Number.isSafeInteger(value)) return value;
     if (typeof value === "bigint") {
       mark ||= randomHex();
       return `${mark}${value}`;
     }
     // Beyond 2^63, a node has a floating-point number too.
-    if (Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63) {
+    if (Number.isInteger(value) && Math.abs(Number(value)) <= 2 ** 63) {
       throw new RangeError(`“${name}” is beyond 2^53, and so may be rounded: pass a bigint; nothing was sent`);
     }
     const type = Object.prototype.toString.call(value).slice(8, -1);
@@ -57,8 +58,8 @@ const largeDocuments = new globalThis.WeakSet<object>();
 
 /** An integer that JavaScript cannot tell from its neighbours becomes a bigint. */
 export function decoded<Result>(text: string): Result {
-  // Looking at each value is slow, and 2^53 has 16 digits.
-  if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  // Looking at each value is slow, and 2^53 has 16 digits, of which the first is 9.
+  if (!/[:,[]\s*-?(9|\d\d)\d{15}/.test(text)) return JSON.parse(text);
   const document = decodedExactly<Result>(text);
   largeDocuments.add(document as object);
   return document;

@@ -15,8 +15,8 @@ export interface ClusterOptions {
   /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they throw. */
   exactIntegers?: boolean;
   /**
-   * "node:http" takes much less CPU time than the default, "fetch", but ignores whatever configures or observes
-   * `fetch`, such as a proxy or a mock. Browsers and Node.js before 20.16 always use `fetch`.
+   * The default is "node:http" in Node.js 20.16 and newer, and "fetch" elsewhere. "fetch" takes much more CPU time in
+   * Node.js. Choose it if you depend on something that configures or observes `fetch`, such as a proxy or a mock.
    */
   transport?: "fetch" | "node:http";
 }

@@ -26,12 +26,10 @@ export function limitsOf(kind: string, body: unknown): object | undefined {
 
 export function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false, limits?: object): Receipt<Reply> {
   const remaining = limits && remainingOf(limits, rest.reply);
-  const fields = {
-    ...rest,
-    ...receipt,
-    ...(isReplayed && { replayed: true }),
-    ...(remaining !== undefined && { remaining }),
-  };
+  // Spreading would take several times as long.
+  const fields = Object.assign(rest, receipt);
+  if (isReplayed) Object.assign(fields, { replayed: true });
+  if (remaining !== undefined) Object.assign(fields, { remaining });
   // It is not enumerable, so a receipt still equals a plain object with the same fields.
   return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
 }

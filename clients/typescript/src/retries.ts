@@ -2,7 +2,7 @@
 
 import { tokenField, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
-import { _Connections } from "./exchanges.js";
+import { _Connections, defaultTransport } from "./exchanges.js";
 import { inexactError } from "./json.js";
 import { mayBeForgotten } from "./keys.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
@@ -207,7 +207,7 @@ export class _Caller {
     const hasExtras = (url: URL) => url.username || url.password || url.search || url.hash;
     const share = Math.max(2, Math.min(nodeConnectionsMax, Math.floor(clientConnectionsMax / listed.length)));
     const connectionsMax = within("connectionsMax", options.connectionsMax ?? share, 1, Infinity);
-    const transport = options.transport ?? "fetch";
+    const transport = options.transport ?? defaultTransport();
     if (transport !== "fetch" && transport !== "node:http") {
       throw new RangeError(`the transport is “fetch” or “node:http”, not “${transport}”`);
     }

@@ -13,8 +13,6 @@ import collections.abc
 import contextlib
 import decimal
 import functools
-import http.client
-import io
 import json
 import logging
 import math
@@ -26,9 +24,9 @@ import re
 import select
 import socket
 import ssl
+import sys
 import threading
 import time
-import types
 import typing
 import uuid
 import warnings
@@ -171,9 +169,11 @@ def _seconds(duration: Any) -> Any:
 
 def _wait_seconds(wait: int | None, has_transfers: bool) -> int | None:
     """A transfer has not happened before its receiver has accepted it, so a call waits for that by default."""
-    wait = _seconds(wait)
-    _require_optional("wait", wait)
-    return _TRANSFER_SECONDS if wait is None and has_transfers else wait
+    if wait is None:
+        return _TRANSFER_SECONDS if has_transfers else None
+    seconds: int = _seconds(wait)
+    _require("wait", seconds, 0, math.inf)
+    return seconds
 
 
 def _has_transfers(kind: str, body: object) -> bool:
@@ -236,16 +236,17 @@ def _amount_body(field: str, amount: object, body: object, **limits: object) -> 
 
     A missing amount is sent as null for the node to reject, so that in a batch it fails only its own command.
     """
-    given = [each for each in (amount, body) if each is not None and each is not _OMITTED]
-    if len(given) > 1:
-        raise TypeError(f"pass either {field} or body; nothing was sent")
-    default = 1 if amount is _OMITTED and body is _OMITTED else None
-    document = given[0] if given else default
+    default = 1 if body is _OMITTED else None
+    document = default if amount is _OMITTED else amount
+    if body is not None and body is not _OMITTED:
+        if document is not None:
+            raise TypeError(f"pass either {field} or body; nothing was sent")
+        document = body
     fields = dict(document) if isinstance(document, dict) else {field: document}
     for name, value in limits.items():
-        if value is not None and fields.get(name) not in (None, value):
-            raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
         if value is not None:
+            if fields.get(name) not in (None, value):
+                raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
             fields[name] = value
     if "expiresIn" in fields:
         fields["expiresIn"] = _seconds(fields["expiresIn"])
@@ -299,9 +300,12 @@ def _params_json(params: dict[str, Any] | None) -> str | None:
 
 
 def _search(choices: dict[str, Any]) -> str:
-    # An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
-    given = {name: value for name, value in choices.items() if value is not None and (value != "" or name == "tag")}
-    for name, value in given.items():
+    given = {}
+    for name, value in choices.items():
+        # An empty text stands for an absent option. A tag is always sent, as without it all customers are selected.
+        if value is None or (value == "" and name != "tag"):
+            continue
+        given[name] = value
         # Their strings would be valid prefixes, which select nothing.
         is_nan = isinstance(value, float) and math.isnan(value)
         if is_nan or callable(value) or isinstance(value, (list, tuple, set, dict)):
@@ -413,6 +417,128 @@ class _Progress:
             self.slow_seconds += (4 * (self._answered_at - began) - self.slow_seconds) / 16
 
 
+# Writes requests and reads their responses. An HTTP library would cost more than all the rest of a call.
+
+_READ_BYTES = 1 << 16
+_HEAD_BYTES_MAX = 1 << 16
+_STATUS_LINE = re.compile(r"http/1\.([01]) ([1-9][0-9][0-9])[ \r]")
+_CHUNK_LINE = re.compile(rb"([0-9a-fA-F]{1,15})[ \t]*(;.*)?")
+
+
+@functools.lru_cache(maxsize=1_024)
+def _prefix_and_host(url: str) -> tuple[str, str]:
+    parts = urlsplit(url)
+    host = parts.netloc.removesuffix(":443" if parts.scheme == "https" else ":80")
+    return quote(parts.path, safe="/%:@!$&'()*+,;="), host if host.isascii() else host.encode("idna").decode()
+
+
+def _message(url: str, method: str, path: str, fields: dict[str, str], content: bytes | None) -> bytes:
+    prefix, host = _prefix_and_host(url)
+    head = f"{method} {prefix}{path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: holdfast-python\r\n"
+    for name, value in fields.items():
+        if not value.isprintable():
+            raise ValueError(f"the header {name} would have a control character; nothing was sent")
+        head += f"{name}: {value}\r\n"
+    length = "" if content is None else f"Content-Length: {len(content)}\r\n"
+    return f"{head}{length}Accept-Encoding: identity\r\n\r\n".encode() + (content or b"")
+
+
+class _Response:
+    """Collects one response. It has no I/O of its own, so that both transports share it."""
+
+    def __init__(self, wants_stream: bool = False) -> None:
+        self.status = 0
+        # The body. An event stream's reader takes out what has arrived.
+        self.text = bytearray()
+        self.is_complete = False
+        # Whether the connection can carry another request.
+        self.is_reusable = False
+        # Whether it is the event stream that the request has asked for.
+        self.is_stream = False
+        self._wants_stream = wants_stream
+        self._unread = bytearray()
+        self._head = ""
+        # The bytes that the body, or its current chunk, still lacks.
+        self._lacking = 0
+        self._ends_with: Literal["length", "last chunk", "trailer", "close"] = "length"
+
+    def header(self, name: str) -> str | None:
+        """The name and the result are in lower case."""
+        _, found, rest = self._head.partition(f"\r\n{name}:")
+        return rest[: rest.index("\r")].strip() if found else None
+
+    def take(self, received: bytes | memoryview) -> _Response | None:
+        """Returns the response once it is complete or a stream. No bytes mean that the connection was closed."""
+        self._unread += received
+        if not received:
+            if self._ends_with != "close":
+                raise builtins.ConnectionError("the connection was closed without a complete response")
+            self.is_complete = True
+        elif self._head or self._read_head():
+            self._read_body()
+        if len(self._unread) > _HEAD_BYTES_MAX:
+            raise _not_http(self._unread)
+        if self.is_complete and self._unread:
+            self.is_reusable = False
+        return self if self.is_complete or self.is_stream else None
+
+    def pop_text(self) -> bytes:
+        text, self.text = self.text, bytearray()
+        return bytes(text)
+
+    def _read_head(self) -> bool:
+        unread = self._unread
+        while self.status < 200:
+            end = unread.find(b"\r\n\r\n")
+            if end < 0 and b"HTTP/".startswith(unread[:5]):
+                return False
+            head = unread[: end + 4].lower().decode("latin-1")
+            if not (line := _STATUS_LINE.match(head)):
+                raise _not_http(unread)
+            self.status, is_old = int(line[2]), line[1] == "0"
+            del unread[: end + 4]
+        self._head = head
+        length = "0" if self.status in (204, 304) else self.header("content-length")
+        if "\r\ntransfer-encoding:" in head:
+            self._ends_with = "last chunk"
+        elif length is None:
+            self._ends_with, self._lacking = "close", sys.maxsize
+        elif length.isdecimal() and len(length) < 19:
+            self._lacking = int(length)
+        else:
+            raise _not_http(f"Content-Length: {length}".encode())
+        self.is_reusable = not (is_old or self._ends_with == "close" or "close" in (self.header("connection") or ""))
+        if self._wants_stream and self.status == 200:
+            self.is_stream = (self.header("content-type") or "").startswith("text/event-stream")
+        return True
+
+    def _read_body(self) -> None:
+        unread = self._unread
+        while not self.is_complete:
+            part = unread[: self._lacking]
+            del unread[: self._lacking]
+            self.text += part
+            self._lacking -= len(part)
+            if self._ends_with == "length":
+                self.is_complete = not self._lacking
+                return
+            if (end := unread.find(b"\r\n")) < 0:
+                return
+            line = unread[:end]
+            del unread[: end + 2]
+            if self._ends_with == "trailer":
+                self.is_complete = not line
+            elif size := _CHUNK_LINE.fullmatch(line):
+                self._lacking = int(size[1], 16)
+                self._ends_with = "last chunk" if self._lacking else "trailer"
+            elif line:
+                raise _not_http(line)
+
+
+def _not_http(data: bytes | bytearray) -> OSError:
+    return builtins.ConnectionError(f"the response is not HTTP: {bytes(data[:40])!r}")
+
+
 # One request to one node: when it is given up, and what its answer means.
 
 # A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
@@ -423,6 +549,7 @@ _PATIENCE_SECONDS = 0.5
 _STREAM_PATIENCE_SECONDS = 2.0
 # After so many ticks without an answer, a request makes room for those that wait for a connection.
 _SLOW_TICKS = 10
+_DECODER = json.JSONDecoder()
 
 
 @dataclass(slots=True)
@@ -441,15 +568,6 @@ class _Request:
     is_local: bool = False
     # Whether its reservation may hold credit already.
     is_urgent: bool = False
-
-
-@dataclass(slots=True)
-class _Answer:
-    status: int
-    header: Callable[[str], str | None]
-    text: bytes = b""
-    # An event stream that is still open, in the form that the transport needs.
-    stream: Any = None
 
 
 @dataclass
@@ -542,13 +660,13 @@ class _Attempt:
         self, caller: _AttemptContext, node: _Node, request: _Request, seconds: float, patience: float
     ) -> None:
         self.node = node
-        self.request = request
-        self.fields = caller._fields | request.fields
+        fields = caller._fields | request.fields
+        self.message = _message(node.url, request.method, request.path, fields, request.content)
+        self.response = _Response(request.member is None)
         self.tick = max(0.01, caller._patience / 5)
         self.began = time.monotonic()
         # For a transport that cannot call `watch` while it connects.
         self.connect_seconds = min(seconds, 2 * patience, _ANSWER_SECONDS)
-        self.seconds = seconds
         self.address = node.address
         self.place: _Place | None = None
         # Whether it makes room by being sent again later. Otherwise it keeps its connection, beyond the bound.
@@ -608,20 +726,15 @@ class _Attempt:
         self._patience = max(self._patience, _STREAM_PATIENCE_SECONDS)
         self._was_lost = False
 
-    def is_stream(self, status: int, content_type: str) -> bool:
-        return self.request.member is None and status == 200 and content_type.startswith("text/event-stream")
-
     def give_up(self, reason: str) -> _Failure:
         self.is_given_up = True
         return self._failure(reason)
 
     def failure(self, error: builtins.BaseException) -> _Failure:
         """What an error of the transport means for the call."""
-        # aiohttp wraps the error of TLS.
-        for cause in (error.__cause__, error):
-            if isinstance(cause, ssl.SSLError):
-                self.is_untrusted = isinstance(cause, ssl.SSLCertVerificationError)
-                return self._failure(f"TLS failed: {cause}{_tls_advice(cause)}")
+        if isinstance(error, ssl.SSLError):
+            self.is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
+            return self._failure(f"TLS failed: {error}{_tls_advice(error)}")
         if isinstance(error, builtins.TimeoutError):
             self.node.asked_since = min(self.node.asked_since, self.began)
             return self.give_up("timed out")
@@ -644,18 +757,18 @@ def _tls_advice(error: ssl.SSLError) -> str:
     return ""
 
 
-def _document(answer: _Answer, member: str | None) -> Any:
+def _document(answer: _Response, member: str | None) -> Any:
     """A node's document. Raises `_Failure` for its error, and for anything from a proxy."""
     is_success = answer.status in (200, 202)
     document: Any
     try:
-        document = json.loads(answer.text)
+        document = _DECODER.decode(answer.text.decode())
     except ValueError:
         document = None
     if is_success and isinstance(document, dict) and member in document:
-        is_replayed = answer.header("Idempotent-Replayed") == "true" and ("reply" in document or member == "results")
+        is_replayed = answer.header("idempotent-replayed") == "true" and ("reply" in document or member == "results")
         return document | {"replayed": True} if is_replayed else document
-    retry_after = answer.header("Retry-After") or ""
+    retry_after = answer.header("retry-after") or ""
     with contextlib.suppress(TypeError, LookupError):
         details = document["error"]
         if not is_success and isinstance(details["code"], str) and isinstance(details["requestID"], str):
@@ -916,7 +1029,7 @@ class _Attempts:
         self._last: _Attempt | None = None
         # When it began, if its time is typical. A request that waits for messages takes as long as their receiver.
         self._typical_since: float | None = None
-        self._untried = list(caller._nodes)
+        self._untried = caller._nodes
         self._untrusted: set[_Node] = set()
         self._has_answer = False
         self._rounds = 0
@@ -927,11 +1040,13 @@ class _Attempts:
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
-        # A command that may have happened may be a reservation.
-        is_urgent = request.is_urgent or any(command.may_have_happened for command in commands)
-        priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
+        is_urgent, is_repeatable = request.is_urgent, True
         for command in commands:
+            # A command that may have happened may be a reservation.
+            is_urgent |= command.may_have_happened
+            is_repeatable &= command.key is not None
             command.sent_at = command.sent_at or time.time()
+        priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
         self._last = None
         seconds_left = self._deadline - time.monotonic()
         while True:
@@ -940,7 +1055,7 @@ class _Attempts:
             try:
                 node.places.add(place)
                 if place.enter_if_free():
-                    return await self._send(node, place, request, commands)
+                    return await self._send(node, place, request, commands, is_repeatable)
                 was_down = node.is_down(caller._patience)
                 await self._await_turn(place, seconds_left)
                 if not place.is_admitted:
@@ -949,7 +1064,7 @@ class _Attempts:
                     raise _Failure(0, {"message": f"{reason}. {advice}"}, is_sent=False)
                 # The node may have failed during the wait.
                 if was_down or not node.is_down(caller._patience):
-                    return await self._send(node, place, request, commands)
+                    return await self._send(node, place, request, commands, is_repeatable)
             finally:
                 place.leave()
                 node.places.discard(place)
@@ -969,12 +1084,13 @@ class _Attempts:
         if self._last:
             self._caller._progress.note_answer(self._is_slow, self._typical_since)
 
-    async def _send(self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command]) -> Any:
+    async def _send(
+        self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command], is_repeatable: bool
+    ) -> Any:
         """The attempt begins only now, so that the wait for a connection is not taken for the node's silence."""
         caller = self._caller
         if node.needs_address:
             await caller._find_address(node, self._deadline)
-        is_repeatable = all(command.key is not None for command in commands)
         is_long = request.answer_seconds == math.inf or (request.wait and not request.is_urgent)
         attempt = self._attempt(node, request, is_repeatable)
         attempt.place = place
@@ -982,7 +1098,7 @@ class _Attempts:
         self._last = attempt
         self._typical_since = attempt.began if attempt.may_give_way and not request.wait else None
         try:
-            answer = await caller._exchange(attempt)
+            stream = await caller._exchange(attempt)
         except builtins.BaseException as error:
             if isinstance(error, _Failure):
                 caller._note_no_answer(attempt)
@@ -992,10 +1108,10 @@ class _Attempts:
                     caller._note_doubt(command)
             raise
         node.note_answer()
-        if node.address and answer.status in (502, 503, 504):
+        if node.address and attempt.response.status in (502, 503, 504):
             node.needs_address = True
         self._has_answer = True
-        document = answer.stream or _document(answer, request.member)
+        document = stream or _document(attempt.response, request.member)
         node.avoided_until = 0.0
         if request.is_local and caller._local is self._local:
             caller._local = node
@@ -1007,7 +1123,7 @@ class _Attempts:
         growth = 2 ** min(self._given_up, 4)
         seconds = request.answer_seconds * growth + request.wait
         # A connection can be dead although its node is ready.
-        has_choice = any(other.is_well for other in self._untried if other is not node)
+        has_choice = len(self._untried) > 1 and any(other.is_well for other in self._untried if other is not node)
         if request.is_quick and is_repeatable and has_choice and not self._given_up:
             seconds = min(seconds, max(4 * caller._patience, caller._progress.slow_seconds))
         # A command without a key has no second chance.
@@ -1035,14 +1151,14 @@ class _Attempts:
             node.avoided_until = now + 1 + 10 * min(now - self._last.began, _ANSWER_SECONDS)
         if self._last.is_untrusted:
             self._untrusted.add(node)
-        self._untried.remove(node)
+        self._untried = [other for other in self._untried if other is not node]
         pause = 0.0
         # It is faster to ask a node that answers again than to wait for a silent one.
         if all(self._has_answer and other.is_silent(caller._patience) for other in self._untried):
             if not caller._repeats_rounds:
                 self.is_exhausted = True
                 return False
-            self._untried = list(caller._nodes)
+            self._untried = caller._nodes
             self._has_answer = False
             self._rounds += 1
             pause = max(min(1.0, 0.05 * 2 ** min(self._rounds, 5)), failure.retry_after or 0)
@@ -1110,6 +1226,9 @@ class _Caller:
         self._local = self._nodes[0]
         self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
         self._resenders: dict[int, _Resender] = {}
+        # The connections of the blocking transport, and of the asynchronous one.
+        self._by_process: dict[int, Any] = {}
+        self._by_loop: dict[Any, Any] = {}
 
     def __getstate__(self) -> dict[str, Any]:
         """A copy has no connections, and resends nothing."""
@@ -1139,8 +1258,8 @@ class _Caller:
     async def _resolve(self, host: str) -> list[str]:
         raise builtins.NotImplementedError
 
-    async def _exchange(self, attempt: _Attempt) -> _Answer:
-        """Sends the attempt's request, and reads the answer. Raises `_Failure` if there is none."""
+    async def _exchange(self, attempt: _Attempt) -> Any:
+        """Completes the attempt's response, or raises `_Failure`. For an event stream, returns a generator of bytes."""
         raise builtins.NotImplementedError
 
     async def _sleep(self, seconds: float) -> None:
@@ -1177,8 +1296,8 @@ class _Caller:
         """Asks a node whether it is ready. One that is cut off from the others is not."""
         attempt = _Attempt(self, node, _Request("GET", "/readyz", "status"), _CHECK_SECONDS, math.inf)
         with contextlib.suppress(_Failure):
-            answer = await self._exchange(attempt)
-            node.is_ready = answer.status not in (502, 503, 504)
+            await self._exchange(attempt)
+            node.is_ready = attempt.response.status not in (502, 503, 504)
             node.asked_since = math.inf
         node.checked_at = time.monotonic()
 
@@ -1198,7 +1317,8 @@ class _Caller:
             attempt = _Attempt(self, node, _Request("GET", "/readyz", "status"), seconds, math.inf)
             attempt.address = address
             with contextlib.suppress(_Failure):
-                if (await self._exchange(attempt)).status == 200:
+                await self._exchange(attempt)
+                if attempt.response.status == 200:
                     ready = address
                     break
         node.address = ready
@@ -1483,7 +1603,7 @@ def _receipt(answer: Any, limits: Any = None) -> Receipt[Any]:
 def _limits(kind: str, body: Any) -> dict[str, Any] | None:
     """A copy of the amount and the limits, if the command to a built-in kind has any."""
     if kind in ("counter", "ledger") and isinstance(body, dict) and ("max" in body or "min" in body):
-        return {name: body.get(name) for name in ("by", "min", "max")}
+        return {"by": body.get("by"), "min": body.get("min"), "max": body.get("max")}
     return None
 
 
@@ -1522,7 +1642,10 @@ class _EntityRequests:
         self.kind = kind
         self.id = id
         self._caller = caller
-        self._path = f"/v1/entities/{kind}/{quote(id, safe='')}"
+
+    @property
+    def _path(self) -> str:
+        return f"/v1/entities/{self.kind}/{quote(self.id, safe='')}"
 
     def command(self, key: str | None) -> _Command:
         return _new_command(self.kind, self.id, key)
@@ -1543,7 +1666,9 @@ class _EntityRequests:
         self, name: str, body: Any, command: _Command, if_revision: int | None, wait: int | None
     ) -> Receipt[Any]:
         wait = _wait_seconds(wait, _has_transfers(self.kind, body))
-        fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
+        fields = _key_field(command)
+        if if_revision is not None:
+            fields["If-Match"] = f'"{if_revision}"'
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
         limits = _limits(self.kind, body)
@@ -1607,10 +1732,11 @@ class _Preparer:
 
     def _send(self, name: str, body: Any, key: str | None, if_revision: int | None) -> Prepared[Receipt[Any]]:
         command = self._requests.command(key)
-        sent_key = str(command.key) if isinstance(command.key, int) else command.key
-        options = {"key": sent_key, "ifRevision": if_revision}
-        request = {**self._target, "command": name, "payload": {} if body is None else body}
-        request |= {option: value for option, value in options.items() if value is not None}
+        request: dict[str, Any] = {**self._target, "command": name, "payload": {} if body is None else body}
+        if command.key is not None:
+            request["key"] = str(command.key) if isinstance(command.key, int) else command.key
+        if if_revision is not None:
+            request["ifRevision"] = if_revision
         limits = _limits(command.kind, body)
         result = functools.partial(_receipt, limits=limits) if limits else _receipt
         return Prepared(command.key, _encoded(request), result, command, _has_transfers(command.kind, body))
@@ -1758,131 +1884,13 @@ def _with_position(events: list[Any], position: str) -> list[Any]:
     return events
 
 
-# Writes plain requests and reads their responses, which costs an HTTP library more than all the rest of a call.
-
-_READ_BYTES = 1 << 16
-_HEAD_BYTES_MAX = 1 << 16
-_STATUS_LINE = re.compile(r"http/1\.([01]) ([1-9][0-9][0-9])[ \r]")
-
-
-def _is_hooked(library: types.ModuleType, functions: Callable[[Any], tuple[Any, ...]]) -> bool:
-    """Whether a test or tracing tool has replaced one of these functions, and so expects to see the requests."""
-    name = library.__name__
-    try:
-        for each in functions(library):
-            if type(each) is not types.FunctionType or not each.__globals__["__name__"].startswith(name):
-                return True
-    except (builtins.AttributeError, LookupError):
-        return True
-    return False
-
-
-@functools.lru_cache(maxsize=1_024)
-def _prefix_and_host(url: str) -> tuple[str, str]:
-    parts = urlsplit(url)
-    return parts.path, parts.netloc.removesuffix(":443" if parts.scheme == "https" else ":80")
-
-
-def _message(attempt: _Attempt) -> bytes | None:
-    """None leaves the request to the library: an event stream, or one with characters to encode or reject."""
-    request = attempt.request
-    prefix, host = _prefix_and_host(attempt.node.url)
-    lines = [f"{request.method} {prefix}{request.path} HTTP/1.1", f"Host: {host}", "User-Agent: holdfast-python"]
-    for name, value in attempt.fields.items():
-        lines.append(f"{name}: {value}")
-    characters = "".join(lines)
-    if request.member is None or not (characters.isascii() and characters.isprintable()) or " " in prefix:
-        return None
-    if request.content is not None:
-        lines.append(f"Content-Length: {len(request.content)}")
-    return "\r\n".join(lines).encode() + b"\r\nAccept-Encoding: identity\r\n\r\n" + (request.content or b"")
-
-
-class _ReceivedBytes(io.BytesIO):
-    """Stands in for the socket of a response that has arrived already."""
-
-    def makefile(self, mode: str) -> io.BytesIO:
-        return self
-
-
-class _Response:
-    """Collects one response. It reads those with a Content-Length itself, and passes all others to http.client."""
-
-    def __init__(self) -> None:
-        # Whether the connection can carry another request.
-        self.is_reusable = False
-        self._data = bytearray()
-        # In lower case, up to the start of the body.
-        self._head = ""
-        self._status = 0
-        self._size: int | None = None
-
-    def take(self, chunk: bytes | memoryview) -> _Answer | None:
-        """Returns the response once it is complete. An empty chunk means that the connection was closed."""
-        data = self._data
-        data += chunk
-        if not self._head:
-            self._read_head()
-        if self._size is not None and len(data) >= self._size:
-            self.is_reusable &= len(data) == self._size
-            return _Answer(self._status, self._header, bytes(data[len(self._head) : self._size]))
-        # A chunked body ends with an empty line too.
-        if not chunk or (self._size is None and data.endswith(b"\r\n\r\n")):
-            return self._parsed_by_library(is_closed=not chunk)
-        return None
-
-    def _read_head(self) -> None:
-        data = self._data
-        while (end := data.find(b"\r\n\r\n")) >= 0:
-            head = data[: end + 4].lower().decode("latin-1")
-            if not (line := _STATUS_LINE.match(head)):
-                break
-            self._status = int(line[2])
-            if self._status < 200:
-                del data[: end + 4]
-                continue
-            self._head = head
-            self.is_reusable = line[1] == "1" and "close" not in (self._header("connection") or "")
-            length = self._header("content-length") or ""
-            if length.isdecimal() and len(length) < 20 and "\r\ntransfer-encoding:" not in head:
-                self._size = len(head) + int(length)
-            return
-        if end >= 0 or len(data) > _HEAD_BYTES_MAX or not b"HTTP/".startswith(data[:5]):
-            raise http.client.HTTPException(f"the response is not HTTP: {bytes(data[:40])!r}")
-
-    def _header(self, name: str) -> str | None:
-        _, found, rest = self._head.partition(f"\r\n{name.lower()}:")
-        return rest[: rest.index("\r")].strip() if found else None
-
-    def _parsed_by_library(self, is_closed: bool) -> _Answer | None:
-        received: Any = _ReceivedBytes(self._data)
-        response = http.client.HTTPResponse(received)
-        response.begin()
-        if not (is_closed or response.chunked or response.length is not None):
-            return None
-        self.is_reusable &= not is_closed
-        try:
-            return _Answer(response.status, response.getheader, response.read())
-        except http.client.IncompleteRead:
-            if is_closed:
-                raise
-            return None
-        except (ValueError, builtins.OverflowError) as error:
-            raise http.client.HTTPException(f"the response has an invalid length: {error}") from None
-
-
-# Carries the attempts of the blocking client, on connections that http.client opens.
+# Carries the attempts of the blocking client.
 
 _Cluster = TypeVar("_Cluster", bound="Cluster")
 
 
 # A node closes a connection that is idle for 120 seconds; a firewall may forget it sooner, and tell nobody.
 _IDLE_SECONDS = 30.0
-# What a request passes through in http.client.
-_HTTP_FUNCTIONS = operator.attrgetter(
-    *(f"HTTPConnection.{name}" for name in ("request", "_send_request", "putrequest", "putheader", "endheaders")),
-    *("HTTPConnection.send", "HTTPConnection.getresponse", "HTTPResponse.begin", "HTTPResponse.read"),
-)
 
 
 def _pass_on_alarm(error: Exception) -> None:
@@ -1901,60 +1909,25 @@ def _is_ready(connection: socket.socket, is_writing: bool, seconds: float) -> bo
     return any(select.select(readers, writers, writers, seconds))
 
 
-def _http_connection(attempt: _Attempt, context: ssl.SSLContext | None, seconds: float) -> http.client.HTTPConnection:
-    parts = urlsplit(attempt.node.url)
-    if context and ssl.SSLContext.__module__.startswith("gevent") and not isinstance(context, ssl.SSLContext):
-        raise TypeError("gevent cannot use an SSL context from before its patch: pass your CA's file as `ca` instead")
-    connection = (
-        http.client.HTTPSConnection(parts.netloc, timeout=seconds, context=context)
-        if parts.scheme == "https"
-        else http.client.HTTPConnection(parts.netloc, timeout=seconds)
-    )
-    if address := attempt.address:
-        # The name stays that of the request and of the certificate.
-        vars(connection)["_create_connection"] = lambda to, *rest: socket.create_connection((address, to[1]), *rest)
-    return connection
+class _Connection:
+    """A socket that never blocks, so that the attempt is watched during every wait."""
 
-
-def _is_http_replaced() -> bool:
-    """As by vcrpy, whose connections have no socket to watch or keep."""
-    return all(each.__module__ != "http.client" for each in getattr(http.client.HTTPConnection, "__mro__", ()))
-
-
-def _exchange_unwatched(attempt: _Attempt, context: ssl.SSLContext | None) -> _Answer:
-    request = attempt.request
-    if request.member is None:
-        raise builtins.RuntimeError("http.client is replaced, as by vcrpy, so follow() cannot stream: use events()")
-    with contextlib.closing(_http_connection(attempt, context, min(attempt.seconds, 86_400))) as connection:
-        attempt.is_sent = True
-        path = urlsplit(attempt.node.url).path + request.path
-        try:
-            connection.request(request.method, path, request.content, attempt.fields)
-            response = connection.getresponse()
-            return _Answer(response.status, response.getheader, response.read())
-        except (OSError, http.client.HTTPException) as error:
-            raise attempt.failure(error) from None
-
-
-class _Connection(io.RawIOBase):
-    """Stands in for the socket of an HTTP connection, so that the attempt is watched during every wait."""
-
-    def __init__(self, url: str, context: ssl.SSLContext | None, attempt: _Attempt) -> None:
-        self.attempt = attempt
+    def __init__(self, attempt: _Attempt, context: ssl.SSLContext | None) -> None:
         self.address = attempt.address
-        self.path = urlsplit(url).path
-        self.http = _http_connection(attempt, context, attempt.connect_seconds)
+        self.idle_since = 0.0
+        url = urlsplit(attempt.node.url)
+        target = attempt.address or url.hostname, url.port or (443 if context else 80)
         try:
-            self.http.connect()
-        except builtins.BaseException as error:
-            self.http.close()
-            if isinstance(error, builtins.TimeoutError) and str(error).endswith("timed out"):
+            self.socket = socket.create_connection(target, attempt.connect_seconds)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if context:
+                self.socket = context.wrap_socket(self.socket, server_hostname=url.hostname)
+        except builtins.TimeoutError as error:
+            if str(error).endswith("timed out"):
                 raise attempt.failure(error) from None
             raise
-        self.socket = self.http.sock
         # The socket's own time-outs could not be told from those of the caller's alarm.
         self.socket.setblocking(False)
-        self.http.sock = self
 
     def is_open(self) -> bool:
         """A command on a connection that the node has closed would be in doubt for no reason."""
@@ -1965,98 +1938,90 @@ class _Connection(io.RawIOBase):
             return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
         return False
 
-    def ask(self, attempt: _Attempt) -> tuple[_Answer, bool]:
-        """Uses http.client. Also returns whether the connection can carry another request."""
-        self.attempt = attempt
-        request = attempt.request
+    def ask(self, attempt: _Attempt) -> None:
+        attempt.is_sent = True
+        rest = memoryview(attempt.message)
         try:
-            self.http.request(request.method, self.path + request.path, request.content, attempt.fields)
+            while rest:
+                rest = rest[self._watched(attempt, self.socket.send, rest, True) :]
         except OSError as error:
             # A proxy may answer and hang up before it has read the whole body.
             _pass_on_alarm(error)
-        response = self.http.getresponse()
-        if attempt.is_stream(response.status, response.getheader("Content-Type", "")):
-            return _Answer(response.status, response.getheader, stream=(self, response)), False
-        return _Answer(response.status, response.getheader, response.read()), not response.will_close
+        # The response is hardly ever there yet, so this saves a system call.
+        self._wait(attempt, is_writing=False)
+        self._receive(attempt)
 
-    def ask_directly(self, attempt: _Attempt, message: bytes) -> tuple[_Answer, bool]:
-        """As `ask`, for a request that is written out already."""
-        self.attempt = attempt
-        try:
-            self.sendall(message)
-        except OSError as error:
-            _pass_on_alarm(error)
-        response = _Response()
-        while not (answer := response.take(self._watched(self.socket.recv, _READ_BYTES, False))):
+    def stream(self, attempt: _Attempt) -> Iterator[bytes]:
+        """The bytes of an event stream, until the connection is lost or silent."""
+        with self.socket:
+            try:
+                yield attempt.response.pop_text()
+                while not attempt.response.is_complete:
+                    attempt.expect_events()
+                    self._receive(attempt)
+                    yield attempt.response.pop_text()
+            except (_Failure, OSError) as error:
+                _pass_on_alarm(error)
+
+    def _receive(self, attempt: _Attempt) -> None:
+        while not attempt.response.take(self._watched(attempt, self.socket.recv, _READ_BYTES, False)):
             pass
-        return answer, response.is_reusable
 
-    def sendall(self, data: bytes) -> None:
-        self.attempt.is_sent = True
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self._watched(self.socket.send, rest, True) :]
-
-    def readinto(self, buffer: Any) -> int:
-        return self._watched(self.socket.recv_into, buffer, False)
-
-    def _watched(self, transfer: Callable[[Any], _Result], argument: Any, is_writing: bool) -> _Result:
+    def _watched(
+        self, attempt: _Attempt, transfer: Callable[[Any], _Result], argument: Any, is_writing: bool
+    ) -> _Result:
         while True:
             try:
                 result = transfer(argument)
             except BlockingIOError:
-                self._wait(is_writing)
+                self._wait(attempt, is_writing)
             except ssl.SSLWantReadError:
-                self._wait(is_writing=False)
+                self._wait(attempt, is_writing=False)
             except ssl.SSLWantWriteError:
-                self._wait(is_writing=True)
+                self._wait(attempt, is_writing=True)
             else:
-                self.attempt.check_time()
+                attempt.check_time()
                 return result
 
-    def _wait(self, is_writing: bool) -> None:
-        if not _is_ready(self.socket, is_writing, self.attempt.tick):
-            self.attempt.watch()
-
-    def readable(self) -> bool:
-        return True
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def close(self) -> None:
-        """Leaves the socket open: every response calls this at its end."""
+    def _wait(self, attempt: _Attempt, is_writing: bool) -> None:
+        if not _is_ready(self.socket, is_writing, attempt.tick):
+            attempt.watch()
 
 
 class _Pool:
     """The idle connections to a node. Threads share it without a lock, as they only append and pop."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None) -> None:
-        self._url = url
+        self._is_secure = url.startswith("https:")
         self._context = context
-        self._idle: list[tuple[_Connection, float]] = []
+        self._idle: list[_Connection] = []
 
     def take(self, attempt: _Attempt) -> _Connection:
         while True:
             try:
-                connection, since = self._idle.pop()
+                idle = self._idle.pop()
             except IndexError:
-                break
-            is_fresh = time.monotonic() < since + _IDLE_SECONDS
-            if is_fresh and connection.address == attempt.address and connection.is_open():
-                return connection
-            connection.socket.close()
-        return _Connection(self._url, self._context, attempt)
+                return _Connection(attempt, self._tls_context() if self._is_secure else None)
+            if attempt.began < idle.idle_since + _IDLE_SECONDS and idle.address == attempt.address and idle.is_open():
+                return idle
+            idle.socket.close()
+
+    def _tls_context(self) -> ssl.SSLContext:
+        self._context = context = self._context or ssl.create_default_context()
+        if ssl.SSLContext.__module__.startswith("gevent") and not isinstance(context, ssl.SSLContext):
+            raise TypeError(
+                "gevent cannot use an SSL context from before its patch: pass your CA's file as `ca` instead"
+            )
+        return context
 
     def keep(self, connection: _Connection) -> None:
-        # The attempt refers to the client, which closes its connections when it is no longer referred to.
-        del connection.attempt
-        self._idle.append((connection, time.monotonic()))
+        connection.idle_since = time.monotonic()
+        self._idle.append(connection)
 
     def close(self) -> None:
         with contextlib.suppress(IndexError):
             while True:
-                self._idle.pop()[0].socket.close()
+                self._idle.pop().socket.close()
 
     __del__ = close
 
@@ -2065,8 +2030,8 @@ class _Resources:
     """What a client has in one process."""
 
     def __init__(self, caller: _Caller) -> None:
-        self.context = caller._tls_context()
-        self.pools = {node.url: _Pool(node.url, self.context) for node in caller._nodes}
+        context = caller._tls_context()
+        self.pools = {node.url: _Pool(node.url, context) for node in caller._nodes}
         self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
         # The settlements and releases that callers are sending, with each caller's thread.
         self.endings: dict[threading.Event, int] = {}
@@ -2117,7 +2082,7 @@ class Cluster(_Caller):
     @property
     def _own(self) -> _Resources:
         """After a fork, the parent goes on using its connections."""
-        by_process: dict[int, _Resources] = vars(self).setdefault("_by_process", {})
+        by_process: dict[int, _Resources] = self._by_process
         return by_process.get(os.getpid()) or by_process.setdefault(os.getpid(), _Resources(self))
 
     def _queue(self, node: _Node) -> _Queue:
@@ -2157,11 +2122,7 @@ class Cluster(_Caller):
             has_ended.set()
             self._own.endings.pop(has_ended, None)
 
-    async def _exchange(self, attempt: _Attempt) -> _Answer:
-        is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or http.client.HTTPConnection.debuglevel > 0
-        if is_hooked and _is_http_replaced():
-            return _exchange_unwatched(attempt, self._own.context)
-        message = None if is_hooked else _message(attempt)
+    async def _exchange(self, attempt: _Attempt) -> Iterator[bytes] | None:
         pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)
@@ -2169,16 +2130,18 @@ class Cluster(_Caller):
                 pool.keep(connection)
                 raise failure
             try:
-                answer, is_reusable = connection.ask_directly(attempt, message) if message else connection.ask(attempt)
+                connection.ask(attempt)
             except builtins.BaseException:
                 connection.socket.close()
                 raise
-            if is_reusable:
+            if attempt.response.is_stream:
+                return connection.stream(attempt)
+            if attempt.response.is_reusable:
                 pool.keep(connection)
-            elif not answer.stream:
+            else:
                 connection.socket.close()
-            return answer
-        except (OSError, http.client.HTTPException) as error:
+            return None
+        except OSError as error:
             _pass_on_alarm(error)
             raise attempt.failure(error) from None
 
@@ -2241,7 +2204,7 @@ def _blocking_copy(caller: _Caller) -> Cluster:
     if isinstance(caller, Cluster):
         return caller
     copy = Cluster.__new__(Cluster)
-    vars(copy).update(vars(caller), _by_process=vars(caller).setdefault("_by_process", {}))
+    vars(copy).update(vars(caller))
     return copy
 
 
@@ -2357,15 +2320,8 @@ class Kind(Generic[_Entity, _State, _Event]):
         """
         feed = _Feed(self._name, after, types)
         while True:
-            connection, response = _result_of(feed.open(self._cluster))
-            try:
-                connection.attempt.expect_events()
-                while chunk := response.read1(1 << 16):
+            with contextlib.closing(_result_of(feed.open(self._cluster))) as chunks, contextlib.suppress(ValueError):
+                for chunk in chunks:
                     yield from feed.take(chunk)
-                    connection.attempt.expect_events()
-            except (_Failure, OSError, http.client.HTTPException, ValueError) as error:
-                _pass_on_alarm(error)
-            finally:
-                connection.socket.close()
 
 """###

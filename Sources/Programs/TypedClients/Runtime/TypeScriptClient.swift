@@ -305,8 +305,8 @@ export interface ClusterOptions {
   /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they throw. */
   exactIntegers?: boolean;
   /**
-   * "node:http" takes much less CPU time than the default, "fetch", but ignores whatever configures or observes
-   * `fetch`, such as a proxy or a mock. Browsers and Node.js before 20.16 always use `fetch`.
+   * The default is "node:http" in Node.js 20.16 and newer, and "fetch" elsewhere. "fetch" takes much more CPU time in
+   * Node.js. Choose it if you depend on something that configures or observes `fetch`, such as a proxy or a mock.
    */
   transport?: "fetch" | "node:http";
 }
@@ -450,16 +450,20 @@ function tokenField(token: string | undefined): Record<string, string> {
   return text ? { Authorization: `Bearer ${text}` } : {};
 }
 
+const randomWords = new globalThis.Uint32Array(4);
+
 /** `crypto.randomUUID` is missing in pages over plain HTTP. */
 const randomHex = () =>
-  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  crypto.getRandomValues(randomWords).reduce((text, word) => text + word.toString(16).padStart(8, "0"), "");
 
 function search(choices: Record<string, string | number | undefined>): string {
-  // An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
-  const given = Object.entries(choices).flatMap(([name, value]) =>
-    value === undefined || (`${value}` === "" && name !== "tag") ? [] : [`${name}=${encodeURIComponent(value)}`],
-  );
-  return given.length > 0 ? `?${given.join("&")}` : "";
+  let text = "";
+  for (const [name, value] of Object.entries(choices)) {
+    // An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
+    if (value === undefined || (`${value}` === "" && name !== "tag")) continue;
+    text += `${text ? "&" : "?"}${name}=${encodeURIComponent(value)}`;
+  }
+  return text;
 }
 
 // Writes and reads JSON, which lacks some values of JavaScript and has larger integers.
@@ -478,12 +482,13 @@ function encoded(document: unknown): string {
   // A large integer passes through `JSON` as a text, after a random mark that no real text has.
   let mark = "";
   const text = JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
+    if (typeof value === "string" || value === undefined || Number.isSafeInteger(value)) return value;
     if (typeof value === "bigint") {
       mark ||= randomHex();
       return `${mark}${value}`;
     }
     // Beyond 2^63, a node has a floating-point number too.
-    if (Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63) {
+    if (Number.isInteger(value) && Math.abs(Number(value)) <= 2 ** 63) {
       throw new RangeError(`“${name}” is beyond 2^53, and so may be rounded: pass a bigint; nothing was sent`);
     }
     const type = Object.prototype.toString.call(value).slice(8, -1);
@@ -518,8 +523,8 @@ const largeDocuments = new globalThis.WeakSet<object>();
 
 /** An integer that JavaScript cannot tell from its neighbours becomes a bigint. */
 function decoded<Result>(text: string): Result {
-  // Looking at each value is slow, and 2^53 has 16 digits.
-  if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  // Looking at each value is slow, and 2^53 has 16 digits, of which the first is 9.
+  if (!/[:,[]\s*-?(9|\d\d)\d{15}/.test(text)) return JSON.parse(text);
   const document = decodedExactly<Result>(text);
   largeDocuments.add(document as object);
   return document;
@@ -726,7 +731,7 @@ class _Progress {
   }
 }
 
-// Sends one HTTP request and receives its response, with `fetch` or with `node:http`.
+// Sends one HTTP request and receives its response, with `node:http` or with `fetch`.
 
 // A node closes a connection that is idle for 120 seconds; a firewall may forget it sooner, and tell nobody.
 const idleMilliseconds = 30_000;
@@ -779,18 +784,27 @@ function exchangeWithFetch(url: string, outgoing: _Outgoing): _Exchange {
 }
 
 // What is used of Node.js. The client must compile without its type declarations.
+interface _NodeSocket {
+  readyState: string;
+  connecting: boolean;
+  on(event: string, listener: () => void): void;
+  ref(): void;
+  unref(): void;
+  destroy(): void;
+}
 interface _NodeAgent {
-  freeSockets: Record<string, Array<{ destroy(): void }>>;
+  createConnection(options: object): _NodeSocket;
+  addRequest(request: _NodeRequest, options: { host: string }): void;
 }
 interface _NodeResponse {
   statusCode: number;
   headers: Record<string, string | undefined>;
-  setEncoding(encoding: string): void;
-  on(event: string, listener: (chunk: string) => void): void;
+  on(event: string, listener: (chunk: Uint8Array) => void): void;
   iterator(): { next(): Promise<{ done?: boolean; value?: Uint8Array }> };
 }
 interface _NodeRequest {
-  socket: { connecting: boolean } | null;
+  socket: _NodeSocket | null;
+  onSocket(socket: _NodeSocket): void;
   on(event: "error", listener: (cause: unknown) => void): void;
   on(event: "response", listener: (response: _NodeResponse) => void): void;
   end(body: string | undefined): void;
@@ -801,35 +815,88 @@ interface _NodeDNS {
   lookup(host: string, options: object, done: (error: unknown, found?: Array<{ address: string }>) => void): void;
 }
 
+const runtime = globalThis as unknown as {
+  process?: { release?: { name?: string }; getBuiltinModule?(name: string): unknown };
+  navigator?: { userAgent?: string };
+} & Record<"Buffer", { concat(chunks: Uint8Array[]): Uint8Array }>;
+
+/** Other runtimes imitate Node.js, but have their own user agent, and `fetch` is their native transport. */
+function defaultTransport(): "node:http" | "fetch" {
+  const isNode = runtime.process?.release?.name === "node" && /^Node/.test(runtime.navigator?.userAgent ?? "Node");
+  return isNode ? "node:http" : "fetch";
+}
+
 /** Unlike an import, this does not trouble a bundler for browsers. Node.js has it since 20.16. */
-function builtInModule(name: string): unknown {
-  return (globalThis as { process?: { getBuiltinModule?(name: string): unknown } }).process?.getBuiltinModule?.(name);
+const builtInModule = (name: string) => runtime.process?.getBuiltinModule?.(name);
+
+interface _Connection {
+  socket: _NodeSocket;
+  host: string;
+  /** Undefined while a request uses it. */
+  idleSince: number | undefined;
 }
 
 /** The connections of `node:http` to one node. Idle ones do not keep the process alive. */
 class _Connections {
-  // It leads to the requests' headers, so a logger must not see it.
+  // All clients share them, as with `fetch`, so that a program that drops its clients does not run out of files.
+  private static readonly byURL = new globalThis.Map<string, _Connections>();
+  // They lead to the requests' headers, so a logger must not see them.
+  readonly #idle: _Connection[] = [];
   readonly #agent: _NodeAgent;
   readonly #http: _NodeHTTP;
   private readonly host: string;
   private readonly hostname: string;
-  private readonly port: string;
+  private readonly port: number;
   private readonly prefix: string;
 
   private constructor(url: URL, http: _NodeHTTP) {
     this.#http = http;
-    // The queue limits their number.
-    this.#agent = new http.Agent({ keepAlive: true, timeout: idleMilliseconds, maxFreeSockets: Infinity });
+    this.#agent = new http.Agent({ keepAlive: true });
+    // The agent's own pool takes much CPU time. So it is replaced, through the same method and event as in the agents
+    // for proxies: a request takes a socket with `onSocket`, and returns it with `free`.
+    this.#agent.addRequest = (request, { host }) => request.onSocket(this.take(host));
     this.host = url.host;
     this.hostname = url.hostname.replace(/^\[|\]$/g, "");
-    this.port = url.port;
+    this.port = Number(url.port || (url.protocol === "https:" ? 443 : 80));
     this.prefix = url.pathname.replace(/\/+$/, "");
   }
 
   /** Returns undefined in a runtime without `node:http`. */
   static to(url: URL): _Connections | undefined {
     const http = builtInModule(url.protocol === "https:" ? "node:https" : "node:http") as _NodeHTTP | undefined;
-    return http && new _Connections(url, http);
+    if (http && !_Connections.byURL.has(url.href)) _Connections.byURL.set(url.href, new _Connections(url, http));
+    return http && _Connections.byURL.get(url.href);
+  }
+
+  private take(host: string): _NodeSocket {
+    for (let idle = this.#idle.pop(); idle; idle = this.#idle.pop()) {
+      const isFresh = now() < (idle.idleSince ?? 0) + idleMilliseconds;
+      if (isFresh && idle.host === host && idle.socket.readyState === "open") {
+        idle.idleSince = undefined;
+        idle.socket.ref();
+        return idle.socket;
+      }
+      idle.socket.destroy();
+    }
+    return this.connect(host);
+  }
+
+  private connect(host: string): _NodeSocket {
+    // TLS does not allow an IP address as the server's name.
+    const servername = /^[\d.]+$|:/.test(this.hostname) ? "" : this.hostname;
+    const socket = this.#agent.createConnection({ host, port: this.port, servername, noDelay: true });
+    const connection: _Connection = { socket, host, idleSince: undefined };
+    socket.on("free", () => {
+      if (socket.readyState !== "open") return socket.destroy();
+      socket.unref();
+      connection.idleSince = now();
+      this.#idle.push(connection);
+    });
+    // Bytes that no request has asked for must not become the response to the next one.
+    socket.on("data", () => connection.idleSince === undefined || socket.destroy());
+    // A request gets the errors of its connection, and those of an idle one only close it.
+    socket.on("error", () => {});
+    return socket;
   }
 
   /** With an `address`, the name stays that of the request and of the certificate. Throws for an invalid request. */
@@ -840,6 +907,7 @@ class _Connections {
       port: this.port,
       method: outgoing.method,
       path: this.prefix + outgoing.path,
+      // A list would be cheaper, but tracing tools take it for an object, and would lose the key.
       headers: { host: this.host, "user-agent": "holdfast-node", ...outgoing.headers },
     });
     let fail = (_cause: unknown) => {};
@@ -853,11 +921,12 @@ class _Connections {
           const chunks = response.iterator();
           return resolve({ ...received, read: () => chunks.next() });
         }
-        response.setEncoding("utf8");
-        response.on("data", (chunk) => {
-          received.text += chunk;
+        const chunks: Uint8Array[] = [];
+        response.on("data", (chunk) => chunks.push(chunk));
+        response.on("end", () => {
+          received.text = `${chunks.length === 1 ? chunks[0] : runtime.Buffer.concat(chunks)}`;
+          resolve(received);
         });
-        response.on("end", () => resolve(received));
       });
     });
     request.end(outgoing.body);
@@ -882,7 +951,7 @@ class _Connections {
   }
 
   closeIdle(): void {
-    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket.destroy();
+    for (const { socket } of this.#idle.splice(0)) socket.destroy();
   }
 }
 
@@ -1413,7 +1482,7 @@ class _Caller {
     const hasExtras = (url: URL) => url.username || url.password || url.search || url.hash;
     const share = Math.max(2, Math.min(nodeConnectionsMax, Math.floor(clientConnectionsMax / listed.length)));
     const connectionsMax = within("connectionsMax", options.connectionsMax ?? share, 1, Infinity);
-    const transport = options.transport ?? "fetch";
+    const transport = options.transport ?? defaultTransport();
     if (transport !== "fetch" && transport !== "node:http") {
       throw new RangeError(`the transport is “fetch” or “node:http”, not “${transport}”`);
     }
@@ -1581,12 +1650,10 @@ function limitsOf(kind: string, body: unknown): object | undefined {
 
 function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false, limits?: object): Receipt<Reply> {
   const remaining = limits && remainingOf(limits, rest.reply);
-  const fields = {
-    ...rest,
-    ...receipt,
-    ...(isReplayed && { replayed: true }),
-    ...(remaining !== undefined && { remaining }),
-  };
+  // Spreading would take several times as long.
+  const fields = Object.assign(rest, receipt);
+  if (isReplayed) Object.assign(fields, { replayed: true });
+  if (remaining !== undefined) Object.assign(fields, { remaining });
   // It is not enumerable, so a receipt still equals a plain object with the same fields.
   return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
 }
@@ -1906,7 +1973,7 @@ async function performAtomic<Result>(
     method: "POST",
     path: `/v1/atomic${search({ wait })}`,
     member: "results",
-    body: encoded({ kind, commands: parts.map((part) => ({ ...part, kind: undefined, key: undefined })) }),
+    body: encoded({ kind, commands: parts.map((part) => Object.assign(part, { kind: undefined, key: undefined })) }),
     fields: command && keyField(command),
     waitMilliseconds: 1_000 * (wait ?? 0),
     isQuick: !wait,

@@ -50,9 +50,11 @@ def _seconds(duration: Any) -> Any:
 
 def _wait_seconds(wait: int | None, has_transfers: bool) -> int | None:
     """A transfer has not happened before its receiver has accepted it, so a call waits for that by default."""
-    wait = _seconds(wait)
-    _require_optional("wait", wait)
-    return _TRANSFER_SECONDS if wait is None and has_transfers else wait
+    if wait is None:
+        return _TRANSFER_SECONDS if has_transfers else None
+    seconds: int = _seconds(wait)
+    _require("wait", seconds, 0, math.inf)
+    return seconds
 
 
 def _has_transfers(kind: str, body: object) -> bool:
@@ -115,16 +117,17 @@ def _amount_body(field: str, amount: object, body: object, **limits: object) -> 
 
     A missing amount is sent as null for the node to reject, so that in a batch it fails only its own command.
     """
-    given = [each for each in (amount, body) if each is not None and each is not _OMITTED]
-    if len(given) > 1:
-        raise TypeError(f"pass either {field} or body; nothing was sent")
-    default = 1 if amount is _OMITTED and body is _OMITTED else None
-    document = given[0] if given else default
+    default = 1 if body is _OMITTED else None
+    document = default if amount is _OMITTED else amount
+    if body is not None and body is not _OMITTED:
+        if document is not None:
+            raise TypeError(f"pass either {field} or body; nothing was sent")
+        document = body
     fields = dict(document) if isinstance(document, dict) else {field: document}
     for name, value in limits.items():
-        if value is not None and fields.get(name) not in (None, value):
-            raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
         if value is not None:
+            if fields.get(name) not in (None, value):
+                raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
             fields[name] = value
     if "expiresIn" in fields:
         fields["expiresIn"] = _seconds(fields["expiresIn"])
@@ -178,9 +181,12 @@ def _params_json(params: dict[str, Any] | None) -> str | None:
 
 
 def _search(choices: dict[str, Any]) -> str:
-    # An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
-    given = {name: value for name, value in choices.items() if value is not None and (value != "" or name == "tag")}
-    for name, value in given.items():
+    given = {}
+    for name, value in choices.items():
+        # An empty text stands for an absent option. A tag is always sent, as without it all customers are selected.
+        if value is None or (value == "" and name != "tag"):
+            continue
+        given[name] = value
         # Their strings would be valid prefixes, which select nothing.
         is_nan = isinstance(value, float) and math.isnan(value)
         if is_nan or callable(value) or isinstance(value, (list, tuple, set, dict)):

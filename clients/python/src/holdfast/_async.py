@@ -7,11 +7,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import uuid
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from datetime import datetime
 from typing import Any, Generic, Literal, Unpack, overload
 
-from ._aiohttp import AsyncCluster
 from ._arguments import (
     _OMITTED,
     _amount_body,
@@ -25,6 +24,7 @@ from ._arguments import (
     _Seconds,
 )
 from ._async_reservations import AsyncLedgerReservation
+from ._async_transport import AsyncCluster
 from ._atomic import _AtomicRequest
 from ._attempts import _Command
 from ._batches import _complete_batch
@@ -80,14 +80,19 @@ def key_of(error: BaseException) -> str:
     return key
 
 
-@contextlib.contextmanager
-def _keeping_key(command: _Command) -> Iterator[_Command]:
-    try:
-        yield command
-    except asyncio.CancelledError as error:
-        # Not a subclass of the error: `asyncio.timeout` of Python 3.11 would not recognize it.
-        vars(error)["holdfast_key"] = command.key
-        raise
+class _KeepingKey:
+    """Gives a cancellation the key of the command, for `key_of`."""
+
+    def __init__(self, command: _Command) -> None:
+        self._command = command
+
+    def __enter__(self) -> _Command:
+        return self._command
+
+    def __exit__(self, _type: object, error: object, _traceback: object) -> None:
+        if isinstance(error, asyncio.CancelledError):
+            # Not a subclass of the error: `asyncio.timeout` of Python 3.11 would not recognize it.
+            vars(error)["holdfast_key"] = self._command.key
 
 
 async def _items(cluster: AsyncCluster, page: _Page | None) -> AsyncIterator[Any]:
@@ -118,13 +123,13 @@ class AsyncEntity(Generic[_State]):
 
     async def erase(self, *, key: str | None = None) -> Erased:
         """Erases its state and events on all nodes."""
-        with _keeping_key(self._requests.command(key)) as command:
+        with _KeepingKey(self._requests.command(key)) as command:
             return await self._requests.erase(command)
 
     async def _send(
         self, name: str, body: Any, key: str | None, if_revision: int | None, wait: int | None
     ) -> Receipt[Any]:
-        with _keeping_key(self._requests.command(key)) as command:
+        with _KeepingKey(self._requests.command(key)) as command:
             return await self._requests.send(name, body, command, if_revision, wait)
 
 
@@ -383,7 +388,7 @@ class AsyncClient(AsyncCluster):
     ) -> tuple[Any, ...]:
         """Applies all commands or none, or runs all queries at one instant; see `Client.atomic`."""
         request = _AtomicRequest(self, requests, key)
-        with _keeping_key(request.command) if request.command else contextlib.nullcontext():
+        with _KeepingKey(request.command) if request.command else contextlib.nullcontext():
             return tuple(await request.send(wait))
 
     async def batch(self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None) -> list[_Result | Refused]:

@@ -8,7 +8,7 @@ import time
 import weakref
 from typing import Any, Self
 
-from ._aiohttp import AsyncCluster
+from ._async_transport import AsyncCluster
 from ._errors import HoldfastError
 from ._reservations import LedgerReservation
 

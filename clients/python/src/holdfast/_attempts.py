@@ -10,11 +10,11 @@ import re
 import ssl
 import time
 import typing
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 from ._queue import _Place, _Progress
+from ._wire import _message, _Response
 
 # A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
 _ANSWER_SECONDS = 12.0
@@ -24,6 +24,7 @@ _PATIENCE_SECONDS = 0.5
 _STREAM_PATIENCE_SECONDS = 2.0
 # After so many ticks without an answer, a request makes room for those that wait for a connection.
 _SLOW_TICKS = 10
+_DECODER = json.JSONDecoder()
 
 
 @dataclass(slots=True)
@@ -42,15 +43,6 @@ class _Request:
     is_local: bool = False
     # Whether its reservation may hold credit already.
     is_urgent: bool = False
-
-
-@dataclass(slots=True)
-class _Answer:
-    status: int
-    header: Callable[[str], str | None]
-    text: bytes = b""
-    # An event stream that is still open, in the form that the transport needs.
-    stream: Any = None
 
 
 @dataclass
@@ -143,13 +135,13 @@ class _Attempt:
         self, caller: _AttemptContext, node: _Node, request: _Request, seconds: float, patience: float
     ) -> None:
         self.node = node
-        self.request = request
-        self.fields = caller._fields | request.fields
+        fields = caller._fields | request.fields
+        self.message = _message(node.url, request.method, request.path, fields, request.content)
+        self.response = _Response(request.member is None)
         self.tick = max(0.01, caller._patience / 5)
         self.began = time.monotonic()
         # For a transport that cannot call `watch` while it connects.
         self.connect_seconds = min(seconds, 2 * patience, _ANSWER_SECONDS)
-        self.seconds = seconds
         self.address = node.address
         self.place: _Place | None = None
         # Whether it makes room by being sent again later. Otherwise it keeps its connection, beyond the bound.
@@ -209,20 +201,15 @@ class _Attempt:
         self._patience = max(self._patience, _STREAM_PATIENCE_SECONDS)
         self._was_lost = False
 
-    def is_stream(self, status: int, content_type: str) -> bool:
-        return self.request.member is None and status == 200 and content_type.startswith("text/event-stream")
-
     def give_up(self, reason: str) -> _Failure:
         self.is_given_up = True
         return self._failure(reason)
 
     def failure(self, error: builtins.BaseException) -> _Failure:
         """What an error of the transport means for the call."""
-        # aiohttp wraps the error of TLS.
-        for cause in (error.__cause__, error):
-            if isinstance(cause, ssl.SSLError):
-                self.is_untrusted = isinstance(cause, ssl.SSLCertVerificationError)
-                return self._failure(f"TLS failed: {cause}{_tls_advice(cause)}")
+        if isinstance(error, ssl.SSLError):
+            self.is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
+            return self._failure(f"TLS failed: {error}{_tls_advice(error)}")
         if isinstance(error, builtins.TimeoutError):
             self.node.asked_since = min(self.node.asked_since, self.began)
             return self.give_up("timed out")
@@ -245,18 +232,18 @@ def _tls_advice(error: ssl.SSLError) -> str:
     return ""
 
 
-def _document(answer: _Answer, member: str | None) -> Any:
+def _document(answer: _Response, member: str | None) -> Any:
     """A node's document. Raises `_Failure` for its error, and for anything from a proxy."""
     is_success = answer.status in (200, 202)
     document: Any
     try:
-        document = json.loads(answer.text)
+        document = _DECODER.decode(answer.text.decode())
     except ValueError:
         document = None
     if is_success and isinstance(document, dict) and member in document:
-        is_replayed = answer.header("Idempotent-Replayed") == "true" and ("reply" in document or member == "results")
+        is_replayed = answer.header("idempotent-replayed") == "true" and ("reply" in document or member == "results")
         return document | {"replayed": True} if is_replayed else document
-    retry_after = answer.header("Retry-After") or ""
+    retry_after = answer.header("retry-after") or ""
     with contextlib.suppress(TypeError, LookupError):
         details = document["error"]
         if not is_success and isinstance(details["code"], str) and isinstance(details["requestID"], str):

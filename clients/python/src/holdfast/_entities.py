@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import http.client
+import contextlib
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Generic, TypeVar, Unpack
 
 from ._arguments import _id_text, _known, _params_json, _search
-from ._attempts import _Failure
 from ._feeds import _Feed
 from ._filters import _Filters
 from ._requests import _EntityRequests, _list_page
 from ._results import Aggregated, Erased, Listed, Receipt, Snapshot, _State
-from ._transport import Cluster, _pass_on_alarm, _result_of
+from ._transport import Cluster, _result_of
 
 _Entity = TypeVar("_Entity")
 _Event = TypeVar("_Event")
@@ -126,13 +125,6 @@ class Kind(Generic[_Entity, _State, _Event]):
         """
         feed = _Feed(self._name, after, types)
         while True:
-            connection, response = _result_of(feed.open(self._cluster))
-            try:
-                connection.attempt.expect_events()
-                while chunk := response.read1(1 << 16):
+            with contextlib.closing(_result_of(feed.open(self._cluster))) as chunks, contextlib.suppress(ValueError):
+                for chunk in chunks:
                     yield from feed.take(chunk)
-                    connection.attempt.expect_events()
-            except (_Failure, OSError, http.client.HTTPException, ValueError) as error:
-                _pass_on_alarm(error)
-            finally:
-                connection.socket.close()

@@ -32,7 +32,7 @@ def _receipt(answer: Any, limits: Any = None) -> Receipt[Any]:
 def _limits(kind: str, body: Any) -> dict[str, Any] | None:
     """A copy of the amount and the limits, if the command to a built-in kind has any."""
     if kind in ("counter", "ledger") and isinstance(body, dict) and ("max" in body or "min" in body):
-        return {name: body.get(name) for name in ("by", "min", "max")}
+        return {"by": body.get("by"), "min": body.get("min"), "max": body.get("max")}
     return None
 
 
@@ -71,7 +71,10 @@ class _EntityRequests:
         self.kind = kind
         self.id = id
         self._caller = caller
-        self._path = f"/v1/entities/{kind}/{quote(id, safe='')}"
+
+    @property
+    def _path(self) -> str:
+        return f"/v1/entities/{self.kind}/{quote(self.id, safe='')}"
 
     def command(self, key: str | None) -> _Command:
         return _new_command(self.kind, self.id, key)
@@ -92,7 +95,9 @@ class _EntityRequests:
         self, name: str, body: Any, command: _Command, if_revision: int | None, wait: int | None
     ) -> Receipt[Any]:
         wait = _wait_seconds(wait, _has_transfers(self.kind, body))
-        fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
+        fields = _key_field(command)
+        if if_revision is not None:
+            fields["If-Match"] = f'"{if_revision}"'
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
         limits = _limits(self.kind, body)
@@ -156,10 +161,11 @@ class _Preparer:
 
     def _send(self, name: str, body: Any, key: str | None, if_revision: int | None) -> Prepared[Receipt[Any]]:
         command = self._requests.command(key)
-        sent_key = str(command.key) if isinstance(command.key, int) else command.key
-        options = {"key": sent_key, "ifRevision": if_revision}
-        request = {**self._target, "command": name, "payload": {} if body is None else body}
-        request |= {option: value for option, value in options.items() if value is not None}
+        request: dict[str, Any] = {**self._target, "command": name, "payload": {} if body is None else body}
+        if command.key is not None:
+            request["key"] = str(command.key) if isinstance(command.key, int) else command.key
+        if if_revision is not None:
+            request["ifRevision"] = if_revision
         limits = _limits(command.kind, body)
         result = functools.partial(_receipt, limits=limits) if limits else _receipt
         return Prepared(command.key, _encoded(request), result, command, _has_transfers(command.kind, body))

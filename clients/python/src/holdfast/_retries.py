@@ -20,7 +20,6 @@ from ._arguments import _encoded, _is_node_url, _plain_url, _require, _seconds, 
 from ._attempts import (
     _ANSWER_SECONDS,
     _PATIENCE_SECONDS,
-    _Answer,
     _Attempt,
     _Command,
     _document,
@@ -62,7 +61,7 @@ class _Attempts:
         self._last: _Attempt | None = None
         # When it began, if its time is typical. A request that waits for messages takes as long as their receiver.
         self._typical_since: float | None = None
-        self._untried = list(caller._nodes)
+        self._untried = caller._nodes
         self._untrusted: set[_Node] = set()
         self._has_answer = False
         self._rounds = 0
@@ -73,11 +72,13 @@ class _Attempts:
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
-        # A command that may have happened may be a reservation.
-        is_urgent = request.is_urgent or any(command.may_have_happened for command in commands)
-        priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
+        is_urgent, is_repeatable = request.is_urgent, True
         for command in commands:
+            # A command that may have happened may be a reservation.
+            is_urgent |= command.may_have_happened
+            is_repeatable &= command.key is not None
             command.sent_at = command.sent_at or time.time()
+        priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
         self._last = None
         seconds_left = self._deadline - time.monotonic()
         while True:
@@ -86,7 +87,7 @@ class _Attempts:
             try:
                 node.places.add(place)
                 if place.enter_if_free():
-                    return await self._send(node, place, request, commands)
+                    return await self._send(node, place, request, commands, is_repeatable)
                 was_down = node.is_down(caller._patience)
                 await self._await_turn(place, seconds_left)
                 if not place.is_admitted:
@@ -95,7 +96,7 @@ class _Attempts:
                     raise _Failure(0, {"message": f"{reason}. {advice}"}, is_sent=False)
                 # The node may have failed during the wait.
                 if was_down or not node.is_down(caller._patience):
-                    return await self._send(node, place, request, commands)
+                    return await self._send(node, place, request, commands, is_repeatable)
             finally:
                 place.leave()
                 node.places.discard(place)
@@ -115,12 +116,13 @@ class _Attempts:
         if self._last:
             self._caller._progress.note_answer(self._is_slow, self._typical_since)
 
-    async def _send(self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command]) -> Any:
+    async def _send(
+        self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command], is_repeatable: bool
+    ) -> Any:
         """The attempt begins only now, so that the wait for a connection is not taken for the node's silence."""
         caller = self._caller
         if node.needs_address:
             await caller._find_address(node, self._deadline)
-        is_repeatable = all(command.key is not None for command in commands)
         is_long = request.answer_seconds == math.inf or (request.wait and not request.is_urgent)
         attempt = self._attempt(node, request, is_repeatable)
         attempt.place = place
@@ -128,7 +130,7 @@ class _Attempts:
         self._last = attempt
         self._typical_since = attempt.began if attempt.may_give_way and not request.wait else None
         try:
-            answer = await caller._exchange(attempt)
+            stream = await caller._exchange(attempt)
         except builtins.BaseException as error:
             if isinstance(error, _Failure):
                 caller._note_no_answer(attempt)
@@ -138,10 +140,10 @@ class _Attempts:
                     caller._note_doubt(command)
             raise
         node.note_answer()
-        if node.address and answer.status in (502, 503, 504):
+        if node.address and attempt.response.status in (502, 503, 504):
             node.needs_address = True
         self._has_answer = True
-        document = answer.stream or _document(answer, request.member)
+        document = stream or _document(attempt.response, request.member)
         node.avoided_until = 0.0
         if request.is_local and caller._local is self._local:
             caller._local = node
@@ -153,7 +155,7 @@ class _Attempts:
         growth = 2 ** min(self._given_up, 4)
         seconds = request.answer_seconds * growth + request.wait
         # A connection can be dead although its node is ready.
-        has_choice = any(other.is_well for other in self._untried if other is not node)
+        has_choice = len(self._untried) > 1 and any(other.is_well for other in self._untried if other is not node)
         if request.is_quick and is_repeatable and has_choice and not self._given_up:
             seconds = min(seconds, max(4 * caller._patience, caller._progress.slow_seconds))
         # A command without a key has no second chance.
@@ -181,14 +183,14 @@ class _Attempts:
             node.avoided_until = now + 1 + 10 * min(now - self._last.began, _ANSWER_SECONDS)
         if self._last.is_untrusted:
             self._untrusted.add(node)
-        self._untried.remove(node)
+        self._untried = [other for other in self._untried if other is not node]
         pause = 0.0
         # It is faster to ask a node that answers again than to wait for a silent one.
         if all(self._has_answer and other.is_silent(caller._patience) for other in self._untried):
             if not caller._repeats_rounds:
                 self.is_exhausted = True
                 return False
-            self._untried = list(caller._nodes)
+            self._untried = caller._nodes
             self._has_answer = False
             self._rounds += 1
             pause = max(min(1.0, 0.05 * 2 ** min(self._rounds, 5)), failure.retry_after or 0)
@@ -256,6 +258,9 @@ class _Caller:
         self._local = self._nodes[0]
         self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
         self._resenders: dict[int, _Resender] = {}
+        # The connections of the blocking transport, and of the asynchronous one.
+        self._by_process: dict[int, Any] = {}
+        self._by_loop: dict[Any, Any] = {}
 
     def __getstate__(self) -> dict[str, Any]:
         """A copy has no connections, and resends nothing."""
@@ -285,8 +290,8 @@ class _Caller:
     async def _resolve(self, host: str) -> list[str]:
         raise builtins.NotImplementedError
 
-    async def _exchange(self, attempt: _Attempt) -> _Answer:
-        """Sends the attempt's request, and reads the answer. Raises `_Failure` if there is none."""
+    async def _exchange(self, attempt: _Attempt) -> Any:
+        """Completes the attempt's response, or raises `_Failure`. For an event stream, returns a generator of bytes."""
         raise builtins.NotImplementedError
 
     async def _sleep(self, seconds: float) -> None:
@@ -323,8 +328,8 @@ class _Caller:
         """Asks a node whether it is ready. One that is cut off from the others is not."""
         attempt = _Attempt(self, node, _Request("GET", "/readyz", "status"), _CHECK_SECONDS, math.inf)
         with contextlib.suppress(_Failure):
-            answer = await self._exchange(attempt)
-            node.is_ready = answer.status not in (502, 503, 504)
+            await self._exchange(attempt)
+            node.is_ready = attempt.response.status not in (502, 503, 504)
             node.asked_since = math.inf
         node.checked_at = time.monotonic()
 
@@ -344,7 +349,8 @@ class _Caller:
             attempt = _Attempt(self, node, _Request("GET", "/readyz", "status"), seconds, math.inf)
             attempt.address = address
             with contextlib.suppress(_Failure):
-                if (await self._exchange(attempt)).status == 200:
+                await self._exchange(attempt)
+                if attempt.response.status == 200:
                     ready = address
                     break
         node.address = ready

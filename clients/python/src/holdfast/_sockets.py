@@ -1,21 +1,21 @@
-"""The connections on which the asynchronous client sends plain requests, without a task for each."""
+"""The connections on which the asynchronous client sends its requests, without a task for each."""
 
 from __future__ import annotations
 
 import asyncio
 import functools
-import http.client
 import socket
 import ssl
 import time
+from collections.abc import AsyncIterator
 from typing import cast
 from urllib.parse import urlsplit
 
 import aiohappyeyeballs
 
-from ._attempts import _Answer, _Attempt, _Failure
+from ._attempts import _Attempt, _Failure
 from ._transport import _IDLE_SECONDS, _is_ready
-from ._wire import _READ_BYTES, _Response
+from ._wire import _READ_BYTES
 
 # After this time, the next address of a name is tried in parallel.
 _NEXT_ADDRESS_SECONDS = 0.25
@@ -30,7 +30,7 @@ class _Socket(asyncio.BufferedProtocol):
         self._buffer = buffer
         self._loop = asyncio.get_running_loop()
         self.closed: asyncio.Future[None] = self._loop.create_future()
-        self._pending: tuple[_Attempt, _Response, asyncio.Future[_Answer]] | None = None
+        self._pending: tuple[_Attempt, asyncio.Future[None]] | None = None
         self._timer: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -41,32 +41,50 @@ class _Socket(asyncio.BufferedProtocol):
         """An event loop that was busy or stopped has not yet seen that the node has closed the connection."""
         return not (self.transport.is_closing() or _is_ready(self._socket, False, 0))
 
-    async def ask(self, attempt: _Attempt, message: bytes) -> _Answer:
-        """Closes the connection, unless it can carry another request."""
-        response, future = _Response(), self._loop.create_future()
-        self._pending = attempt, response, future
-        is_kept = False
+    async def ask(self, attempt: _Attempt) -> None:
+        """Closes the connection, unless it carries a stream or can carry another request."""
+        response, is_kept = attempt.response, False
         try:
-            if self.transport.is_closing():
-                raise ConnectionResetError("the connection was closed before the request was sent")
+            future = self._expect(attempt)
             attempt.is_sent = True
-            self.transport.write(message)
-            # Quick requests share a timer, which is cheaper than setting and cancelling one for each.
-            self._timer = self._timer or self._loop.call_later(attempt.tick, self._watch)
-            answer: _Answer = await future
+            self.transport.write(attempt.message)
+            await future
             # A proxy may respond before it has read the whole body.
-            is_kept = response.is_reusable and not self.transport.get_write_buffer_size()
-            return answer
+            is_kept = response.is_stream or (response.is_reusable and not self.transport.get_write_buffer_size())
         finally:
             self._pending = None
             if not is_kept:
                 self.transport.abort()
 
+    async def stream(self, attempt: _Attempt) -> AsyncIterator[bytes]:
+        """The bytes of an event stream, until the connection is lost or silent."""
+        try:
+            yield attempt.response.pop_text()
+            while not attempt.response.is_complete:
+                attempt.expect_events()
+                future = self._expect(attempt)
+                self.transport.resume_reading()
+                await future
+                yield attempt.response.pop_text()
+        except (_Failure, OSError):
+            return
+        finally:
+            self.transport.abort()
+
+    def _expect(self, attempt: _Attempt) -> asyncio.Future[None]:
+        if self.transport.is_closing():
+            raise ConnectionResetError("the connection was closed before the request was sent")
+        future = self._loop.create_future()
+        self._pending = attempt, future
+        # Quick requests share a timer, which is cheaper than setting and cancelling one for each.
+        self._timer = self._timer or self._loop.call_later(attempt.tick, self._watch)
+        return future
+
     def _watch(self) -> None:
         self._timer = None
-        if not self._pending or self._pending[2].done():
+        if not self._pending or self._pending[1].done():
             return
-        attempt, _, future = self._pending
+        attempt, future = self._pending
         try:
             attempt.watch()
         except _Failure as failure:
@@ -91,17 +109,20 @@ class _Socket(asyncio.BufferedProtocol):
         self.closed.set_result(None)
 
     def _take(self, chunk: bytes | memoryview, error: Exception | None = None) -> None:
-        if not self._pending or self._pending[2].done():
+        if not self._pending or self._pending[1].done():
             # Bytes that no request has asked for must not become the response to the next one.
             self.transport.abort()
             return
-        _, response, future = self._pending
+        attempt, future = self._pending
         try:
             if error:
                 future.set_exception(error)
-            elif answer := response.take(chunk):
-                future.set_result(answer)
-        except (OSError, http.client.HTTPException) as unreadable:
+            elif attempt.response.take(chunk):
+                future.set_result(None)
+                if not attempt.response.is_complete:
+                    # The rest of a stream stays with the node until the caller wants it.
+                    self.transport.pause_reading()
+        except OSError as unreadable:
             future.set_exception(unreadable)
 
 
@@ -125,8 +146,7 @@ class _Sockets:
     def take(self, attempt: _Attempt) -> _Socket | None:
         while self._idle:
             idle = self._idle.pop()
-            is_fresh = time.monotonic() < idle.idle_since + _IDLE_SECONDS
-            if is_fresh and idle.address == attempt.address and idle.is_open():
+            if attempt.began < idle.idle_since + _IDLE_SECONDS and idle.address == attempt.address and idle.is_open():
                 return idle
             idle.transport.abort()
         return None

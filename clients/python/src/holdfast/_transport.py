@@ -1,13 +1,10 @@
-"""Carries the attempts of the blocking client, on connections that http.client opens."""
+"""Carries the attempts of the blocking client."""
 
 from __future__ import annotations
 
 import builtins
 import collections.abc
 import contextlib
-import http.client
-import io
-import operator
 import os
 import select
 import socket
@@ -19,25 +16,20 @@ from typing import Any, TypeVar, overload
 from urllib.parse import urlsplit
 
 from ._atomic import _AtomicRequest
-from ._attempts import _Answer, _Attempt, _Node
+from ._attempts import _Attempt, _Failure, _Node
 from ._batches import _complete_batch
 from ._errors import Refused
 from ._queue import _Place, _Queue
 from ._requests import _Page
 from ._results import Prepared, _Result, _Second, _Third
 from ._retries import _Caller
-from ._wire import _READ_BYTES, _is_hooked, _message, _Response
+from ._wire import _READ_BYTES
 
 _Cluster = TypeVar("_Cluster", bound="Cluster")
 
 
 # A node closes a connection that is idle for 120 seconds; a firewall may forget it sooner, and tell nobody.
 _IDLE_SECONDS = 30.0
-# What a request passes through in http.client.
-_HTTP_FUNCTIONS = operator.attrgetter(
-    *(f"HTTPConnection.{name}" for name in ("request", "_send_request", "putrequest", "putheader", "endheaders")),
-    *("HTTPConnection.send", "HTTPConnection.getresponse", "HTTPResponse.begin", "HTTPResponse.read"),
-)
 
 
 def _pass_on_alarm(error: Exception) -> None:
@@ -56,60 +48,25 @@ def _is_ready(connection: socket.socket, is_writing: bool, seconds: float) -> bo
     return any(select.select(readers, writers, writers, seconds))
 
 
-def _http_connection(attempt: _Attempt, context: ssl.SSLContext | None, seconds: float) -> http.client.HTTPConnection:
-    parts = urlsplit(attempt.node.url)
-    if context and ssl.SSLContext.__module__.startswith("gevent") and not isinstance(context, ssl.SSLContext):
-        raise TypeError("gevent cannot use an SSL context from before its patch: pass your CA's file as `ca` instead")
-    connection = (
-        http.client.HTTPSConnection(parts.netloc, timeout=seconds, context=context)
-        if parts.scheme == "https"
-        else http.client.HTTPConnection(parts.netloc, timeout=seconds)
-    )
-    if address := attempt.address:
-        # The name stays that of the request and of the certificate.
-        vars(connection)["_create_connection"] = lambda to, *rest: socket.create_connection((address, to[1]), *rest)
-    return connection
+class _Connection:
+    """A socket that never blocks, so that the attempt is watched during every wait."""
 
-
-def _is_http_replaced() -> bool:
-    """As by vcrpy, whose connections have no socket to watch or keep."""
-    return all(each.__module__ != "http.client" for each in getattr(http.client.HTTPConnection, "__mro__", ()))
-
-
-def _exchange_unwatched(attempt: _Attempt, context: ssl.SSLContext | None) -> _Answer:
-    request = attempt.request
-    if request.member is None:
-        raise builtins.RuntimeError("http.client is replaced, as by vcrpy, so follow() cannot stream: use events()")
-    with contextlib.closing(_http_connection(attempt, context, min(attempt.seconds, 86_400))) as connection:
-        attempt.is_sent = True
-        path = urlsplit(attempt.node.url).path + request.path
-        try:
-            connection.request(request.method, path, request.content, attempt.fields)
-            response = connection.getresponse()
-            return _Answer(response.status, response.getheader, response.read())
-        except (OSError, http.client.HTTPException) as error:
-            raise attempt.failure(error) from None
-
-
-class _Connection(io.RawIOBase):
-    """Stands in for the socket of an HTTP connection, so that the attempt is watched during every wait."""
-
-    def __init__(self, url: str, context: ssl.SSLContext | None, attempt: _Attempt) -> None:
-        self.attempt = attempt
+    def __init__(self, attempt: _Attempt, context: ssl.SSLContext | None) -> None:
         self.address = attempt.address
-        self.path = urlsplit(url).path
-        self.http = _http_connection(attempt, context, attempt.connect_seconds)
+        self.idle_since = 0.0
+        url = urlsplit(attempt.node.url)
+        target = attempt.address or url.hostname, url.port or (443 if context else 80)
         try:
-            self.http.connect()
-        except builtins.BaseException as error:
-            self.http.close()
-            if isinstance(error, builtins.TimeoutError) and str(error).endswith("timed out"):
+            self.socket = socket.create_connection(target, attempt.connect_seconds)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if context:
+                self.socket = context.wrap_socket(self.socket, server_hostname=url.hostname)
+        except builtins.TimeoutError as error:
+            if str(error).endswith("timed out"):
                 raise attempt.failure(error) from None
             raise
-        self.socket = self.http.sock
         # The socket's own time-outs could not be told from those of the caller's alarm.
         self.socket.setblocking(False)
-        self.http.sock = self
 
     def is_open(self) -> bool:
         """A command on a connection that the node has closed would be in doubt for no reason."""
@@ -120,98 +77,90 @@ class _Connection(io.RawIOBase):
             return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
         return False
 
-    def ask(self, attempt: _Attempt) -> tuple[_Answer, bool]:
-        """Uses http.client. Also returns whether the connection can carry another request."""
-        self.attempt = attempt
-        request = attempt.request
+    def ask(self, attempt: _Attempt) -> None:
+        attempt.is_sent = True
+        rest = memoryview(attempt.message)
         try:
-            self.http.request(request.method, self.path + request.path, request.content, attempt.fields)
+            while rest:
+                rest = rest[self._watched(attempt, self.socket.send, rest, True) :]
         except OSError as error:
             # A proxy may answer and hang up before it has read the whole body.
             _pass_on_alarm(error)
-        response = self.http.getresponse()
-        if attempt.is_stream(response.status, response.getheader("Content-Type", "")):
-            return _Answer(response.status, response.getheader, stream=(self, response)), False
-        return _Answer(response.status, response.getheader, response.read()), not response.will_close
+        # The response is hardly ever there yet, so this saves a system call.
+        self._wait(attempt, is_writing=False)
+        self._receive(attempt)
 
-    def ask_directly(self, attempt: _Attempt, message: bytes) -> tuple[_Answer, bool]:
-        """As `ask`, for a request that is written out already."""
-        self.attempt = attempt
-        try:
-            self.sendall(message)
-        except OSError as error:
-            _pass_on_alarm(error)
-        response = _Response()
-        while not (answer := response.take(self._watched(self.socket.recv, _READ_BYTES, False))):
+    def stream(self, attempt: _Attempt) -> Iterator[bytes]:
+        """The bytes of an event stream, until the connection is lost or silent."""
+        with self.socket:
+            try:
+                yield attempt.response.pop_text()
+                while not attempt.response.is_complete:
+                    attempt.expect_events()
+                    self._receive(attempt)
+                    yield attempt.response.pop_text()
+            except (_Failure, OSError) as error:
+                _pass_on_alarm(error)
+
+    def _receive(self, attempt: _Attempt) -> None:
+        while not attempt.response.take(self._watched(attempt, self.socket.recv, _READ_BYTES, False)):
             pass
-        return answer, response.is_reusable
 
-    def sendall(self, data: bytes) -> None:
-        self.attempt.is_sent = True
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self._watched(self.socket.send, rest, True) :]
-
-    def readinto(self, buffer: Any) -> int:
-        return self._watched(self.socket.recv_into, buffer, False)
-
-    def _watched(self, transfer: Callable[[Any], _Result], argument: Any, is_writing: bool) -> _Result:
+    def _watched(
+        self, attempt: _Attempt, transfer: Callable[[Any], _Result], argument: Any, is_writing: bool
+    ) -> _Result:
         while True:
             try:
                 result = transfer(argument)
             except BlockingIOError:
-                self._wait(is_writing)
+                self._wait(attempt, is_writing)
             except ssl.SSLWantReadError:
-                self._wait(is_writing=False)
+                self._wait(attempt, is_writing=False)
             except ssl.SSLWantWriteError:
-                self._wait(is_writing=True)
+                self._wait(attempt, is_writing=True)
             else:
-                self.attempt.check_time()
+                attempt.check_time()
                 return result
 
-    def _wait(self, is_writing: bool) -> None:
-        if not _is_ready(self.socket, is_writing, self.attempt.tick):
-            self.attempt.watch()
-
-    def readable(self) -> bool:
-        return True
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def close(self) -> None:
-        """Leaves the socket open: every response calls this at its end."""
+    def _wait(self, attempt: _Attempt, is_writing: bool) -> None:
+        if not _is_ready(self.socket, is_writing, attempt.tick):
+            attempt.watch()
 
 
 class _Pool:
     """The idle connections to a node. Threads share it without a lock, as they only append and pop."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None) -> None:
-        self._url = url
+        self._is_secure = url.startswith("https:")
         self._context = context
-        self._idle: list[tuple[_Connection, float]] = []
+        self._idle: list[_Connection] = []
 
     def take(self, attempt: _Attempt) -> _Connection:
         while True:
             try:
-                connection, since = self._idle.pop()
+                idle = self._idle.pop()
             except IndexError:
-                break
-            is_fresh = time.monotonic() < since + _IDLE_SECONDS
-            if is_fresh and connection.address == attempt.address and connection.is_open():
-                return connection
-            connection.socket.close()
-        return _Connection(self._url, self._context, attempt)
+                return _Connection(attempt, self._tls_context() if self._is_secure else None)
+            if attempt.began < idle.idle_since + _IDLE_SECONDS and idle.address == attempt.address and idle.is_open():
+                return idle
+            idle.socket.close()
+
+    def _tls_context(self) -> ssl.SSLContext:
+        self._context = context = self._context or ssl.create_default_context()
+        if ssl.SSLContext.__module__.startswith("gevent") and not isinstance(context, ssl.SSLContext):
+            raise TypeError(
+                "gevent cannot use an SSL context from before its patch: pass your CA's file as `ca` instead"
+            )
+        return context
 
     def keep(self, connection: _Connection) -> None:
-        # The attempt refers to the client, which closes its connections when it is no longer referred to.
-        del connection.attempt
-        self._idle.append((connection, time.monotonic()))
+        connection.idle_since = time.monotonic()
+        self._idle.append(connection)
 
     def close(self) -> None:
         with contextlib.suppress(IndexError):
             while True:
-                self._idle.pop()[0].socket.close()
+                self._idle.pop().socket.close()
 
     __del__ = close
 
@@ -220,8 +169,8 @@ class _Resources:
     """What a client has in one process."""
 
     def __init__(self, caller: _Caller) -> None:
-        self.context = caller._tls_context()
-        self.pools = {node.url: _Pool(node.url, self.context) for node in caller._nodes}
+        context = caller._tls_context()
+        self.pools = {node.url: _Pool(node.url, context) for node in caller._nodes}
         self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
         # The settlements and releases that callers are sending, with each caller's thread.
         self.endings: dict[threading.Event, int] = {}
@@ -272,7 +221,7 @@ class Cluster(_Caller):
     @property
     def _own(self) -> _Resources:
         """After a fork, the parent goes on using its connections."""
-        by_process: dict[int, _Resources] = vars(self).setdefault("_by_process", {})
+        by_process: dict[int, _Resources] = self._by_process
         return by_process.get(os.getpid()) or by_process.setdefault(os.getpid(), _Resources(self))
 
     def _queue(self, node: _Node) -> _Queue:
@@ -312,11 +261,7 @@ class Cluster(_Caller):
             has_ended.set()
             self._own.endings.pop(has_ended, None)
 
-    async def _exchange(self, attempt: _Attempt) -> _Answer:
-        is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or http.client.HTTPConnection.debuglevel > 0
-        if is_hooked and _is_http_replaced():
-            return _exchange_unwatched(attempt, self._own.context)
-        message = None if is_hooked else _message(attempt)
+    async def _exchange(self, attempt: _Attempt) -> Iterator[bytes] | None:
         pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)
@@ -324,16 +269,18 @@ class Cluster(_Caller):
                 pool.keep(connection)
                 raise failure
             try:
-                answer, is_reusable = connection.ask_directly(attempt, message) if message else connection.ask(attempt)
+                connection.ask(attempt)
             except builtins.BaseException:
                 connection.socket.close()
                 raise
-            if is_reusable:
+            if attempt.response.is_stream:
+                return connection.stream(attempt)
+            if attempt.response.is_reusable:
                 pool.keep(connection)
-            elif not answer.stream:
+            else:
                 connection.socket.close()
-            return answer
-        except (OSError, http.client.HTTPException) as error:
+            return None
+        except OSError as error:
             _pass_on_alarm(error)
             raise attempt.failure(error) from None
 
@@ -396,5 +343,5 @@ def _blocking_copy(caller: _Caller) -> Cluster:
     if isinstance(caller, Cluster):
         return caller
     copy = Cluster.__new__(Cluster)
-    vars(copy).update(vars(caller), _by_process=vars(caller).setdefault("_by_process", {}))
+    vars(copy).update(vars(caller))
     return copy

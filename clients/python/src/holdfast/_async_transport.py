@@ -1,39 +1,23 @@
-"""Carries the attempts of the asynchronous client: on its own connections if it can, and otherwise over aiohttp."""
+"""Carries the attempts of the asynchronous client, and keeps its connections and tasks in each event loop."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import http.client
-import operator
 import socket
-import ssl
 import time
 import weakref
-from collections.abc import AsyncGenerator, Coroutine
-from types import SimpleNamespace
+from collections.abc import AsyncGenerator, AsyncIterator, Coroutine
 from typing import Any, Self
 
-import aiohttp
-import yarl
-
-from ._attempts import _Answer, _Attempt, _Failure, _Node
+from ._attempts import _Attempt, _Node
 from ._queue import _Place, _Queue
 from ._reservations import LedgerReservation
 from ._results import _Result
 from ._retries import _Caller
 from ._sockets import _Sockets
-from ._transport import _IDLE_SECONDS
-from ._wire import _is_hooked, _message
 
 # A cancellation needs some turns of the event loop to pass through each of a framework's nested tasks.
 _CANCELLATION_TURNS = 100
-# What a request passes through in aiohttp.
-_AIOHTTP_FUNCTIONS = operator.attrgetter(
-    *(f"ClientSession.{name}" for name in ("__init__", "request", "_request")),
-    *(f"TCPConnector.{name}" for name in ("__init__", "connect", "_resolve_host")),
-    *("ClientRequest.__init__", "ClientResponse.read"),
-)
 
 
 class _UncancellableTask(asyncio.Task[_Result]):
@@ -51,22 +35,15 @@ class Connections:
         # The task that has opened each reservation.
         self.openers = weakref.WeakKeyDictionary[LedgerReservation, weakref.ref[asyncio.Task[Any]]]()
         self._timeout = caller._timeout
-        self._context = caller._tls_context()
         self._tasks: set[asyncio.Task[Any]] = set()
-        self.sockets = {node.url: _Sockets(node.url, self._context) for node in caller._nodes}
-        self._sessions: list[aiohttp.ClientSession] = []
+        context = caller._tls_context()
+        self.sockets = {node.url: _Sockets(node.url, context) for node in caller._nodes}
         self._lifetime: AsyncGenerator[None, None] | None = None
 
     async def close_with_loop(self) -> None:
         if not self._lifetime:
-            self._lifetime = _lifetime(self._tasks, list(self.sockets.values()), self._sessions)
+            self._lifetime = _lifetime(self._tasks, list(self.sockets.values()))
             await anext(self._lifetime)
-
-    async def session(self) -> aiohttp.ClientSession:
-        await self.close_with_loop()
-        if not self._sessions:
-            self._sessions.append(_new_session(self._context))
-        return self._sessions[0]
 
     def keep(self, task: asyncio.Task[_Result]) -> asyncio.Task[_Result]:
         self._tasks.add(task)
@@ -107,9 +84,7 @@ async def _end_tasks(tasks: set[asyncio.Task[Any]]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def _lifetime(
-    tasks: set[asyncio.Task[Any]], sockets: list[_Sockets], sessions: list[aiohttp.ClientSession]
-) -> AsyncGenerator[None, None]:
+async def _lifetime(tasks: set[asyncio.Task[Any]], sockets: list[_Sockets]) -> AsyncGenerator[None, None]:
     """A generator, as an event loop closes those at its end. Under WSGI, Django has a loop for each request."""
     try:
         yield
@@ -117,28 +92,6 @@ async def _lifetime(
         await _end_tasks(tasks)
         for each in sockets:
             await each.close()
-        while sessions:
-            await sessions.pop().close()
-
-
-def _new_session(context: ssl.SSLContext | None) -> aiohttp.ClientSession:
-    tracing = aiohttp.TraceConfig()
-    tracing.on_request_headers_sent.append(_note_sent)
-    return aiohttp.ClientSession(
-        # The queue is the limit. A wait in aiohttp would be taken for a node's silence.
-        connector=aiohttp.TCPConnector(limit=0, keepalive_timeout=_IDLE_SECONDS, ssl=context or True),
-        cookie_jar=aiohttp.DummyCookieJar(),
-        timeout=aiohttp.ClientTimeout(total=None),
-        trace_configs=[tracing],
-    )
-
-
-async def _note_sent(_session: aiohttp.ClientSession, trace: SimpleNamespace, _parameters: object) -> None:
-    attempt: _Attempt = trace.trace_request_ctx["attempt"]
-    # aiohttp repeats a GET or DELETE whose connection broke. The second answer would hide the doubt about the first.
-    if attempt.is_sent:
-        raise aiohttp.ClientConnectionError("the connection was closed without a response")
-    attempt.is_sent = True
 
 
 class AsyncCluster(_Caller):
@@ -162,7 +115,7 @@ class AsyncCluster(_Caller):
     close = aclose
 
     def _connect(self) -> Connections:
-        by_loop: dict[asyncio.AbstractEventLoop, Connections] = vars(self).setdefault("_by_loop", {})
+        by_loop: dict[asyncio.AbstractEventLoop, Connections] = self._by_loop
         loop = asyncio.get_running_loop()
         if loop not in by_loop:
             for other in list(by_loop):
@@ -192,42 +145,20 @@ class AsyncCluster(_Caller):
         """Starts a step that no cancellation stops, and that `aclose` waits for."""
         return self._connect().keep(_UncancellableTask(step))
 
-    async def _exchange(self, attempt: _Attempt) -> _Answer:
-        message = None if _is_hooked(aiohttp, _AIOHTTP_FUNCTIONS) else _message(attempt)
+    async def _exchange(self, attempt: _Attempt) -> AsyncIterator[bytes] | None:
+        own = self._connect()
+        sockets = own.sockets[attempt.node.url]
         try:
-            if not message:
-                return await _watched(attempt, self._ask(attempt))
-            own = self._connect()
-            sockets = own.sockets[attempt.node.url]
             if not (connection := sockets.take(attempt)):
                 await own.close_with_loop()
                 connection = await _watched(attempt, sockets.connect(attempt))
-            answer = await connection.ask(attempt, message)
-            sockets.keep(connection)
-            return answer
-        except aiohttp.ClientConnectorCertificateError as error:
-            raise attempt.failure(error.certificate_error) from None
-        except (aiohttp.ClientError, OSError, http.client.HTTPException) as error:
+            await connection.ask(attempt)
+        except OSError as error:
             raise attempt.failure(error) from None
-
-    async def _ask(self, attempt: _Attempt) -> _Answer:
-        request = attempt.request
-        session = await self._connect().session()
-        # Otherwise the ids "." and ".." would be removed from the path.
-        url = yarl.URL(attempt.node.url + request.path, encoded=True)
-        response = await session.request(
-            request.method,
-            url.with_host(attempt.address) if attempt.address else url,
-            data=request.content,
-            headers=attempt.fields | {"Host": url.raw_authority} if attempt.address else attempt.fields,
-            server_hostname=url.host if attempt.address and url.scheme == "https" else None,
-            allow_redirects=False,
-            trace_request_ctx={"attempt": attempt},
-        )
-        if attempt.is_stream(response.status, response.headers.get("Content-Type", "")):
-            return _Answer(response.status, response.headers.get, stream=_chunks(attempt, response))
-        async with response:
-            return _Answer(response.status, response.headers.get, await response.read())
+        if attempt.response.is_stream:
+            return connection.stream(attempt)
+        sockets.keep(connection)
+        return None
 
     async def _sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -251,12 +182,3 @@ async def _watched(attempt: _Attempt, step: Coroutine[Any, Any, _Result]) -> _Re
         # If the call is cancelled just as the step fails, asyncio would log that error as never retrieved.
         if not task.cancel() and not task.cancelled():
             task.exception()
-
-
-async def _chunks(attempt: _Attempt, response: aiohttp.ClientResponse) -> AsyncGenerator[bytes, None]:
-    """The bytes of an event stream, until the connection is lost or silent."""
-    with contextlib.closing(response), contextlib.suppress(_Failure, aiohttp.ClientError, OSError):
-        attempt.expect_events()
-        while chunk := await _watched(attempt, response.content.readany()):
-            yield chunk
-            attempt.expect_events()
