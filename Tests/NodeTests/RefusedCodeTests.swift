@@ -105,6 +105,10 @@ import Testing
         #expect(
             try await nodes[0].status().programs.map { $0.kinds.first { $0.kind == "purse" }?.version } == [1, 2, 2])
         for id in ["ann", "bob"] { _ = try await purses[id].send(Earn()) }
+        let misread = await #expect(throws: FeedError.self) {
+            try await nodes[1].entities(Mistaken.self).changes().first { _ in true }
+        }
+        #expect(misread?.failure.code == .unreadableReply)
         for number in 1...2 {
             let reader = try JournalReader(directory: "\(folder)/\(number)")
             defer { reader.close() }

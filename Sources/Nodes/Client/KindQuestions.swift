@@ -17,6 +17,8 @@ package struct KindQuestions: Sendable {
     let forms: ServingForms
     /// The version of the code that will decode the feed. Newer events come with their schema.
     private(set) var readerVersion = UInt32.max
+    /// The process in which that code runs.
+    private(set) var reader: (any RequestSender)?
 
     /// - Throws: `.unknownKind` if the coordinator does not know it; other nodes may learn of a kind later.
     package init(_ kind: String, ask: @escaping @Sendable (Request) async -> Response) async throws(Failure) {
@@ -45,9 +47,10 @@ package struct KindQuestions: Sendable {
     }
 
     /// The same for a reader that decodes events with this version of the kind's code.
-    package func reading(as version: UInt32) -> KindQuestions {
+    package func reading(as version: UInt32, in reader: some ClusterAccess) -> KindQuestions {
         var questions = self
         questions.readerVersion = version
+        questions.reader = reader.requestChannel.sender
         return questions
     }
 

@@ -143,7 +143,7 @@ extension EntityCollection {
     func questions() async throws(Failure) -> KindQuestions {
         let (channel, timeout) = (channel, timeout)
         return try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }.reading(
-            as: E.versionNumber)
+            as: E.versionNumber, in: channel)
     }
 }
 

@@ -16,10 +16,13 @@ package protocol RequestSender: ClusterAccess {
     func perform(_ request: Request, timeout: Duration) async -> Response
     /// The keys for commands that have none; nil unless they are sent for an HTTP request with a key.
     var derivedKeys: DerivedKeys? { get }
+    /// Why this process's code of a kind must not read its events; nil unless it is a node that refuses that code.
+    func refusal(ofKind kind: String) async -> String?
 }
 
 extension RequestSender {
     package var derivedKeys: DerivedKeys? { nil }
+    package func refusal(ofKind kind: String) async -> String? { nil }
     package var requestChannel: RequestChannel { RequestChannel(self) }
 }
 

@@ -377,6 +377,8 @@ public final class Node: ClusterAccess, RequestSender, Service {
         await perform(request, timeout: timeout, for: nil)
     }
 
+    package func refusal(ofKind kind: String) async -> String? { try? await onLoop { $0.engine.refusal(ofKind: kind) } }
+
     package func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response {
         guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout, for: caller) }
         return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout, for: caller) }

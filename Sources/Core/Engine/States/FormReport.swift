@@ -84,6 +84,12 @@ extension Engine {
         form(of: replica, on: peer)?.refused?.serving == version(activatedIn: replica)
     }
 
+    /// Why this program's code would misread what a kind has stored.
+    package func refusal(ofKind kind: String) -> String? {
+        guard runtimes[kind]?.form != nil else { return nil }
+        return replicas.shards.first { $0.shard.refusal != nil && $0.kind == kind }?.shard.refusal
+    }
+
     /// For each kind, the report of a shard with a problem, if there is one.
     var ownForms: [FormReport] {
         var reports = runtimes.compactMapValues { kind in kind.form.map { FormReport(kind: kind.name, id: $0.id) } }

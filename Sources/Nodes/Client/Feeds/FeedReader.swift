@@ -232,6 +232,9 @@ extension KindQuestions {
                 }
                 page = try await events(in: shard, selection, consistency)
             }
+            if !page.events.isEmpty, let refusal = await reader?.refusal(ofKind: kind) {
+                throw Failure(.unreadableReply, "this node's code of “\(kind)” is refused: \(refusal)")
+            }
             for event in page.events where event.version > readerVersion && !event.entity.isEmpty {
                 _ = try await forms.form(of: event.version, serving: event.entity)
             }

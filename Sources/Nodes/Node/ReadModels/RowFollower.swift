@@ -59,7 +59,7 @@ struct RowFollower<Store: RowStore>: Sendable {
 
     private func follow(isEnding: Bool) async throws {
         let questions = try await cluster.questions(about: source.kind, timeout: .seconds(10)).reading(
-            as: source.version)
+            as: source.version, in: cluster)
         let crashes = try await cluster.crashedProjections().filter { $0.source == callSource }.map(\.place)
         let source = source.recordingTraps(as: callSource, failingAt: crashes)
         var stops = Stops(try await store.stoppedShards(of: source.kind))
