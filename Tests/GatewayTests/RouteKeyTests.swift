@@ -82,7 +82,7 @@ import Testing
         try await GatewayStage.run(backend, change: { $0.routes = routes }) { address async throws in
             _ = try await Self.post("/again", key: "k", at: address)
         }
-        #expect(keys.sent.withLock { $0 } == ["k add 1", "k add 1", "k add 2"])
+        #expect(keys.sent.withLock { $0 } == ["k command 1", "k command 1", "k command 2"])
     }
 
     private final class Keys: Sendable { let sent = Mutex<[String]>([]) }

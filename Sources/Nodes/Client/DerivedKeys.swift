@@ -4,20 +4,20 @@ internal import HoldfastProtocol
 
 /// Derives the keys of a route's commands from its request's key, so that a retry of the request repeats none of them.
 ///
-/// A key has the form `KEY COMMAND NUMBER`, where the number counts the commands of that name to one entity. It does not
-/// cover the payload, so a retry that sends other values conflicts instead of counting again. The key is never the
-/// request's own, which the handler may pass to another command.
+/// A key has the form `KEY command NUMBER`, where the number counts the commands to one entity. It covers neither the
+/// command's name nor its payload, so a retry that sends something else, as after a rollout, conflicts instead of
+/// counting again. The key is never the request's own, which the handler may pass to another command.
 package actor DerivedKeys {
     /// The commands that are numbered together.
     struct Series: Hashable {
         var kind: String
         /// The entity, or the tag of an atomic request.
         var target: [UInt8]
-        var name: String
+        var isAtomic = false
 
-        /// Atomic requests may overlap in any of a tag's entities. Their name is one that no command can have.
+        /// Atomic requests may overlap in any of a tag's entities.
         static func atomic(_ request: AtomicRequest) -> Series {
-            Series(kind: request.kind, target: Array(Sharding.tag(of: request.parts[0].entity) ?? []), name: "*")
+            Series(kind: request.kind, target: Array(Sharding.tag(of: request.parts[0].entity) ?? []), isAtomic: true)
         }
     }
 
@@ -40,7 +40,7 @@ package actor DerivedKeys {
         } else {
             await withCheckedContinuation { waiting[series]?.append($0) }
         }
-        let key = "\(requestKey) \(series.name) \(used[series, default: 0] + 1)"
+        let key = "\(requestKey) \(series.isAtomic ? "atomic" : "command") \(used[series, default: 0] + 1)"
         let bytes = Array(key.utf8)
         guard bytes.count > Limits.requestKeyBytes.upperBound else { return key }
         // The beginning shows whether the key is a generated one.

@@ -157,7 +157,7 @@ public struct EntityReference<E: Entity>: Sendable {
     /// Sends a command that a session cannot number. A route's command may be repeated by another process, and one that
     /// waits for its messages may be repeated after the session has acknowledged its reply.
     private func sendWithKey(_ command: EntityCommand) async -> (Response, String?) {
-        let series = DerivedKeys.Series(kind: E.kind, target: bytes, name: command.name)
+        let series = DerivedKeys.Series(kind: E.kind, target: bytes)
         // The commands of Holdfast's own kinds can be repeated anyway.
         let keys = StableName.isReserved(E.kind) ? nil : channel.derivedKeys
         let key: String
