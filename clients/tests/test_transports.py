@@ -78,7 +78,7 @@ def test_python_reads_a_response_however_it_is_split(form: str) -> None:
         response = _Response()
         *earlier, answer = map(response.take, chunks + [b""] * (form == "ended by closing"))
         assert not any(earlier) and answer
-        assert (answer.status, answer.text.strip(), response.is_reusable) == (200, BODY, not is_last)
+        assert (answer.status, bytes(answer.text).strip(), response.is_reusable) == (200, BODY, not is_last)
     stream = _Response(wants_stream=True)
     events = data.replace(b"200 OK\r\n", b"200 OK\r\nContent-Type: text/event-stream\r\n")
     parts = [stream.pop_text() for byte in events if stream.take(bytes([byte]))]
