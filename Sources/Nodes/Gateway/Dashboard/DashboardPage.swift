@@ -687,8 +687,7 @@ const scope = text => isTag(text) ? { tag: text } : { prefix: text };
 const listOf = (kind, options) => get(`/v1/entities/${encodeURIComponent(kind)}?${choices({ ...options, select: isLedger(kind) ? "balance,held,available" : "" })}`);
 
 function entityRow(kind, entity, title) {
-  const state = entity.quarantined ? { text: "in quarantine: this binary cannot read it", kind: "bad" }
-    : isLedger(kind) || isCounter(kind) ? figures(entity.state) : folded(entity.state);
+  const state = isLedger(kind) || isCounter(kind) ? figures(entity.state) : folded(entity.state);
   const line = row([link(title, { id: entity.id, kind, revision: "" }), { text: entity.revision, kind: "n" }, state]);
   line.cells[0].className = "text";
   return line;

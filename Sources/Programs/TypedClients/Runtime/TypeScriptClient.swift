@@ -234,12 +234,11 @@ export interface Snapshot<State> {
   revision: number;
 }
 
-/** An entity in a list. The state is null if the node's program cannot read it. */
+/** An entity in a list. */
 export interface Listed<State> {
   id: string;
   revision: number;
-  state: State | null;
-  quarantined?: boolean;
+  state: State;
 }
 
 /**

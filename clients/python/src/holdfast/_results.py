@@ -67,12 +67,11 @@ class Snapshot(Generic[_State]):
 
 
 class Listed(TypedDict, Generic[_State]):
-    """An entity in a list. The state is None if the node's program cannot read it."""
+    """An entity in a list."""
 
     id: str
     revision: int
-    state: _State | None
-    quarantined: NotRequired[bool]
+    state: _State
 
 
 class AggregatedGroup(TypedDict):
