@@ -122,11 +122,30 @@ import Testing
         #expect(KindForm(Kind<Varying, Int, One>.self).meanings?.initial == ["state.own.tags": #"["a","b","c"]"#])
     }
 
+    @Test func `another case as the initial value is refused, but another name for it is not`() {
+        enum Plan: String, Codable { case standard, member }
+        enum Added: String, Codable { case standard, trial }
+        enum Renamed: String, Codable { case basic, member }
+        struct Old: Sample { var plan = Plan.standard }
+        struct Trial: Sample { var plan = Added.trial }
+        struct Basic: Sample { var plan = Renamed.basic }
+        expect(refusal(state: Old.self, Trial.self, Two.self), says: #"from "standard" to "trial""#)
+        #expect(refusal(state: Old.self, Basic.self, Two.self) == nil)
+    }
+
     @Test func `an upcast is never removed, and added only with a new version`() {
         var (with, without) = (KindForm(Kind<Empty, Int, Two>.self), KindForm(Kind<Empty, Int, Two>.self))
-        with.meanings?.upcasts = [Upcast.dropField("earned.bonus", in: 2)].changedEvents
-        expect(without.refusal(after: with, upcasts: []), says: "no upcast for “earned” in version 2")
+        with.meanings?.upcasts = [Upcast.dropField("earned.bonus", in: 2)].summaries
+        expect(
+            without.refusal(after: with, upcasts: []), says: "lacks the upcast dropField of “earned.bonus” in version 2"
+        )
         expect(with.refusal(after: without, upcasts: []), says: "is new. Raise `version`")
+        let change = Upcast.change("earned", in: 2) { _ in }
+        without.meanings?.upcasts = [change].summaries
+        for other in [change, .renameField("earned.bonus", to: "extra", in: 2)] {
+            with.meanings?.upcasts = [other, change].summaries
+            expect(without.refusal(after: with, upcasts: []), says: "lacks the upcast")
+        }
         without.meanings = nil
         #expect(with.refusal(after: without, upcasts: []) == nil)
     }

@@ -20,13 +20,12 @@ extension KindForm {
         guard let own = meanings, let recorded = old.meanings else { return nil }
 
         if let lost = recorded.upcasts.first(where: { !own.upcasts.contains($0) }) {
-            return "it has no upcast for \(lost) any more. Keep all upcasts, as stored events are never rewritten"
+            return "it lacks the upcast \(lost). Keep all upcasts, as stored events are never rewritten"
         }
         let changed = changedPaths(from: old)
         for (path, value) in recorded.initial.sorted(by: { $0.key < $1.key }) {
-            // The JSON of another type says nothing about its meaning.
             guard let new = own.initial[path], new != value,
-                !changed.contains(where: { "\($0).".hasPrefix(path + ".") })
+                !changed.contains(where: { respells(value, at: path, by: $0, from: old) })
             else { continue }
             let values = value.hasPrefix("#") || new.hasPrefix("#") ? "" : " from \(value) to \(new)"
             return "the initial value of \(path) changed\(values), which would change existing entities too. Keep it, "
@@ -34,8 +33,16 @@ extension KindForm {
         }
         // A new version rebuilds the states.
         guard !isRaised else { return nil }
-        let added = own.upcasts.first { !recorded.upcasts.contains($0) }.map { "its upcast for \($0) is new" }
+        let added = own.upcasts.first { !recorded.upcasts.contains($0) }.map { "its upcast \($0) is new" }
         return (movedCase(below: "state", from: old) ?? added).map { "\($0). Raise `version`" }
+    }
+
+    /// Whether a change of the schema can give an unchanged value other JSON. Other cases of an enum cannot.
+    private func respells(_ json: String, at path: String, by changed: String, from old: KindForm) -> Bool {
+        guard "\(changed).".hasPrefix(path + ".") else { return false }
+        guard (members[changed] ?? old.members[changed]) == Self.enumCase else { return true }
+        let name = changed.split(separator: ".").last ?? ""
+        return members[changed] == nil && (json.hasPrefix("#") || json.split { "\"{}[]:,".contains($0) }.contains(name))
     }
 
     /// What to do about the properties that the state's coding omits; nil if it omits none.
@@ -51,7 +58,21 @@ extension KindForm {
 
 extension [Upcast] {
     /// As `KindForm.Meanings.upcasts`.
-    package var changedEvents: [String] {
-        Set(map { "“\($0.name.prefix { $0 != "." })” in version \($0.version)" }).sorted()
+    package var summaries: [String] {
+        var counts: [String: Int] = [:]
+        return map { upcast in
+            let action =
+                switch upcast.body {
+                case .rename: "rename"
+                case .change: "change"
+                case .split: "split"
+                case .drop: "drop"
+                case .renameField: "renameField"
+                case .dropField: "dropField"
+                }
+            let summary = "\(action) of “\(upcast.name)” in version \(upcast.version)"
+            counts[summary, default: 0] += 1
+            return counts[summary] == 1 ? summary : "\(summary) (number \(counts[summary, default: 0]))"
+        }.sorted()
     }
 }

@@ -18,7 +18,7 @@ package struct KindForm: Codable, Hashable, Sendable {
         package var cases: [String: String] = [:]
         /// The JSON of the constant initial values, by path: `"state.gold": "100"`.
         package var initial: [String: String] = [:]
-        /// The events that have upcasts, each with the version of the change.
+        /// A string for each upcast: `drop of “viewed” in version 2`.
         package var upcasts: [String] = []
         /// The properties that the state's coding leaves out without saying so.
         package var omitted: [String] = []

@@ -28,7 +28,7 @@ extension KindForm {
         meanings.cases = Self.bounded(found.cases)
         let (first, second) = (found.initialValues(of: E()), found.initialValues(of: E()))
         meanings.initial = Self.bounded(first.filter { second[$0.key] == $0.value })
-        meanings.upcasts = E.upcasts.changedEvents
+        meanings.upcasts = E.upcasts.summaries
         meanings.omitted = Set(found.omitted).sorted()
         self.meanings = meanings
     }
