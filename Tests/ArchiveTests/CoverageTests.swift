@@ -61,6 +61,19 @@ import Testing
         #expect(Coverage(contents).moments == [time(1_000)...time(1_020), time(9_040)...time(9_070)])
     }
 
+    @Test func `a jump of the clock limits only the snapshots that precede it`() {
+        var contents = Contents()
+        addHistory(begun: 1_000, readings: [1_010, 1_020, 9_030, 9_035], to: &contents)
+        addHistory(begun: 9_040, readings: [9_050, 1_060, 9_070], to: &contents)
+        let history: UInt64 = 1_000_000_000_000
+        for (round, from) in [(3, 1_025), (4, 9_032)] as [(UInt64, UInt64)] {
+            let name = SnapshotName(history: history, id: history + round, round: round, from: time(from), parts: 0)
+            contents.snapshots[name] = 1
+        }
+        let expected = [(1_000, 1_020), (1_025, 1_025), (9_032, 9_035), (9_040, 9_070)].map { time($0)...time($1) }
+        #expect(Coverage(contents).moments == expected)
+    }
+
     @Test func `status keeps the times before a clock that was behind, and those of an idle cluster`() {
         for readings in [[9_050, 60, 9_070], [9_050, 8_900, 9_070], [9_050, 9_070]] as [[UInt64]] {
             var contents = Contents()

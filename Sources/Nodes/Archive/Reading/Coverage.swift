@@ -15,10 +15,29 @@ struct History: Sendable {
     var log: [LogName]
     var end: EndName?
     var times: Timeline
+    let lastRound: UInt64
+    /// The rounds up to `lastRound` that no piece has, in their order.
+    private let missingRounds: [ClosedRange<UInt64>]
+
+    init(id: UInt64, snapshots: [SnapshotName], first: SnapshotName?, log: [LogName], end: EndName?) {
+        (self.id, self.snapshots, self.first, self.log, self.end) = (id, snapshots, first, log, end)
+        times = Timeline(of: id, log, end)
+        var (missing, next): ([ClosedRange<UInt64>], UInt64) = ([], 1)
+        for name in log {
+            if name.firstRound > next { missing.append(next...name.firstRound - 1) }
+            next = max(next, name.lastRound + 1)
+        }
+        lastRound = max(end?.round ?? 0, next - 1)
+        missingRounds = missing + (next <= lastRound ? [next...lastRound] : [])
+    }
+
+    /// The first round from this one on that no piece has.
+    func missingRound(from round: UInt64) -> UInt64? {
+        missingRounds[missingRounds.partitionPoint { $0.upperBound < round }...].first.map { max($0.lowerBound, round) }
+    }
 
     /// Whether its first copy is.
     var isComplete: Bool { !times.readings.isEmpty }
-    var lastRound: UInt64 { max(end?.round ?? 0, log.map(\.lastRound).max() ?? 0) }
     var missingStart: String { "the first of \(SnapshotName.folder)/\(id)-… is missing" }
 
     func missingPiece(_ round: UInt64) -> String {
@@ -85,7 +104,7 @@ struct Coverage: Sendable {
             let end = contents.ends.keys.filter { $0.history == id }.max()
             return History(
                 id: id, snapshots: own, first: own.first.flatMap { $0.id == first || $0.round == 0 ? $0 : nil },
-                log: log, end: end, times: Timeline(of: id, log, end))
+                log: log, end: end)
         }
         guard let newest = all.last(where: \.isComplete)?.times else { return all }
         for offset in all.indices { all[offset].times.distrustTimes(after: newest) }
@@ -104,10 +123,8 @@ struct Coverage: Sendable {
     }
 
     private func hole(in history: History, after snapshot: SnapshotName) -> UInt64? {
-        var next = max(snapshot.round, 1)
-        for name in history.log where name.firstRound <= next { next = max(next, name.lastRound + 1) }
         let found = unreadable[history.id]?.keys.filter { $0 >= snapshot.round } ?? []
-        return (found + (next <= history.lastRound ? [next] : [])).min()
+        return (found + [history.missingRound(from: snapshot.round)].compactMap { $0 }).min()
     }
 
     /// All ways to restore a history. Newer snapshots come first, as they need less of the log, and uncertain ones last.
@@ -155,8 +172,11 @@ struct Coverage: Sendable {
         return complete.enumerated().flatMap { offset, history in
             let next = complete.dropFirst(offset + 1).first?.times.begun
             var ranges: [ClosedRange<WallTime>] = []
+            var jumpsByHole: [UInt64?: Timeline.Jumps] = [:]
             for plan in plans(in: history).reversed() where plan.isCertain {
-                let limits = [next, Timeline.lastBeforeJump(in: plan, of: complete)].compactMap { $0 }
+                let jumps = jumpsByHole[plan.hole] ?? Timeline.Jumps(in: plan, of: complete)
+                jumpsByHole[plan.hole] = jumps
+                let limits = [next, jumps.lastReadingBeforeFirst(after: plan.snapshot)].compactMap { $0 }
                 let (from, through) = (plan.snapshot.from, limits.reduce(plan.through, min))
                 guard from <= through, through > .zero else { continue }
                 let overlapped = ranges.last?.overlaps(from...through) == true ? ranges.popLast() : nil

@@ -37,8 +37,11 @@ struct Timeline: Sendable {
 
     /// The last moment of these rounds; zero if they have none.
     func through(rounds: Range<UInt64>) -> WallTime {
-        min(readings.last { rounds.contains($0.round) }?.time ?? .zero, through)
+        min(readings[position(of: rounds.lowerBound)..<position(of: rounds.upperBound)].last?.time ?? .zero, through)
     }
+
+    /// Where the readings from this round on begin.
+    private func position(of round: UInt64) -> Int { readings.partitionPoint { $0.round < round } }
 
     /// The histories that should have a moment, and those that may have it by a wrong clock. Both are oldest first, as
     /// a later history lacks what a recovery has lost.
@@ -63,17 +66,37 @@ struct Timeline: Sendable {
     /// half of the later step back.
     static func isJump(_ gap: Span, beforeStepBack step: Span) -> Bool { gap.milliseconds >= step.milliseconds / 2 }
 
-    /// The last reading before a jump of the clock, if the clock was later set back to a time that it had jumped over.
-    /// The plan cannot restore those times, even if the clock is ahead again.
-    static func lastBeforeJump(in plan: RestorePlan, of all: [History]) -> WallTime? {
-        guard let setTo = setBack(after: plan, in: all, around: .zero) else { return nil }
-        let own = plan.history.times
-        let rounds = plan.snapshot.round..<max(plan.snapshot.round, plan.hole ?? .max)
-        let times = [plan.snapshot.from] + own.readings.filter { rounds.contains($0.round) }.map(\.time)
-        return zip(times, times.dropFirst()).first { before, after in
-            before > .zero && before <= setTo && setTo < after
-                && isJump(after - before, beforeStepBack: own.peak - setTo)
-        }?.0
+    /// The jumps of the clock over a time to which it was later set back. A plan cannot restore the times that a jump
+    /// has skipped, even if the clock is ahead again.
+    ///
+    /// They are the same for all plans of a history that have the same hole.
+    struct Jumps {
+        private let times: Timeline
+        private let setTo: WallTime?
+        /// The number of readings before the hole.
+        private let end: Int
+        /// The positions of the readings that directly precede a jump.
+        private var starts: [Int] = []
+
+        init(in plan: RestorePlan, of all: [History]) {
+            times = plan.history.times
+            setTo = setBack(after: plan, in: all, around: .zero)
+            end = times.position(of: plan.hole ?? .max)
+            starts = (0..<max(0, end - 1)).filter { skips(from: times.readings[$0].time, to: $0 + 1) }
+        }
+
+        /// The last reading before the first jump that follows a snapshot.
+        func lastReadingBeforeFirst(after snapshot: SnapshotName) -> WallTime? {
+            let first = times.position(of: snapshot.round)
+            if first < end, skips(from: snapshot.from, to: first) { return snapshot.from }
+            return starts[starts.partitionPoint { $0 < first }...].first.map { times.readings[$0].time }
+        }
+
+        private func skips(from before: WallTime, to position: Int) -> Bool {
+            let after = times.readings[position].time
+            guard let setTo, before > .zero, before <= setTo, setTo < after else { return false }
+            return isJump(after - before, beforeStepBack: times.peak - setTo)
+        }
     }
 
     /// Whether a reader at this reading is well past a moment, and the clock is not set back in the unread pieces.
@@ -228,5 +251,17 @@ extension WallTime {
     /// Both bounds count as within, and nil is no bound.
     func isWithin(since: WallTime? = nil, until: WallTime?) -> Bool {
         self >= (since ?? self) && self <= (until ?? self)
+    }
+}
+
+extension Array {
+    /// The number of elements that satisfy the predicate, by a binary search. They must precede all others.
+    func partitionPoint(where precedes: (Element) -> Bool) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if precedes(self[middle]) { low = middle + 1 } else { high = middle }
+        }
+        return low
     }
 }
