@@ -19,6 +19,9 @@ import Testing
         /// Overwritten in place, together with everything after it.
         case walBeginningOverwritten
 
+        /// Whether a restart would not find a commit that was written to the open WAL.
+        var affectsWAL: Bool { rawValue.hasPrefix("wal") || rawValue.hasPrefix("folder") }
+
         func make(_ folder: Folder) throws {
             let manager = FileManager.default
             func delete(_ name: String) throws { try manager.removeItem(atPath: folder.path + "/" + name) }
@@ -57,6 +60,8 @@ import Testing
         }
     }
 
+    private func waitForPeriodicCheck() { sleepMilliseconds(UInt32(JournalFile.commitWatchMilliseconds) + 1) }
+
     @Test(arguments: Change.allCases) func `nothing is written once the files have been replaced`(change: Change) throws
     {
         let folder = Folder()
@@ -65,6 +70,7 @@ import Testing
         let file = try JournalFile.withGroup(folder)
         for _ in 0..<8 { try file.write(batch { $0.append(group1, maker.increments(1)) }) }
         try change.make(folder)
+        if !change.affectsWAL { waitForPeriodicCheck() }
         let more = maker.increments(1)
         let error = journalError { try file.write(batch { $0.append(group1, more) }) }
         #expect(error?.code == .failed, "\(String(describing: error))")
@@ -81,10 +87,12 @@ import Testing
         var maker = LogMaker()
         let file = try JournalFile.withGroup(folder)
         try file.connection.copyWAL(SQLITE_CHECKPOINT_PASSIVE)
+        waitForPeriodicCheck()
         try file.write(batch { $0.append(group1, maker.increments(1)) })
         let path = folder.path + "/journal.db"
         let bytes = try #require(try FileManager.default.attributesOfItem(atPath: path)[.size] as? Int)
         try #require(bytes > 3 * JournalFile.pageBytes && truncate(path, 0) == 0 && truncate(path, off_t(bytes)) == 0)
+        waitForPeriodicCheck()
         let error = journalError { try file.write(batch { $0.append(group1, maker.increments(1)) }) }
         #expect(error?.message.contains("journal.db has lost its beginning") == true)
         try? file.close()
@@ -102,7 +110,7 @@ import Testing
     }
 
     /// The files change between the checks before and after a transaction.
-    @Test(arguments: [Change.walEmptied, .walHalved, .databaseEmptied, .folderMoved, .walDeleted])
+    @Test(arguments: Change.allCases.filter(\.affectsWAL))
     func `a batch that was written while the files were replaced is not reported durable`(change: Change) throws {
         let folder = Folder()
         defer { try? FileManager.default.removeItem(atPath: folder.path + ".moved") }
@@ -115,6 +123,20 @@ import Testing
         try change.make(folder)
         #expect(journalError { try file.finish() }?.message.contains("has changed under the running node") == true)
         #expect(file.failure != nil)
+        try file.close()
+    }
+
+    @Test(arguments: [Change.databaseDeleted, .databaseReplaced, .indexDeleted, .lockReplaced])
+    func `a commit checks only the WAL, and a copy of the WAL checks all files`(change: Change) throws {
+        let folder = Folder()
+        var maker = LogMaker()
+        let file = try JournalFile.withGroup(folder)
+        try file.begin()
+        var entriesLeft = 1
+        try file.append(maker.increments(1), to: file.active(group1), &entriesLeft)
+        try change.make(folder)
+        try file.finish()
+        #expect(journalError { _ = try file.restartWAL() }?.message.contains("has changed under the running") == true)
         try file.close()
     }
 

@@ -75,7 +75,7 @@ extension JournalFile {
             return false
         }
         guard let copier, scheduler.wantsCopier(situation) else { return false }
-        try watchFolder(every: Self.commitWatchMilliseconds)
+        try requireFolder()
         scheduler.requestedCopier(situation)
         return try watchingCopier { () throws(JournalError) in try copier.request(walBytes: situation.wal.bytes) }
     }

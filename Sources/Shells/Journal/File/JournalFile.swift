@@ -129,9 +129,13 @@ public final class JournalFile {
 
     /// Fails permanently if the files are no longer the ones that were opened. Called before anything relies on them.
     public func requireFolder() throws(JournalError) {
-        if let failure { throw failure }
-        if let problem = watch.problem(connection, options.files) { throw fail(watch.error(problem)) }
+        try require(.allFiles)
         watchedAt = monotonicMilliseconds()
+    }
+
+    private func require(_ scope: FolderWatch.Scope) throws(JournalError) {
+        if let failure { throw failure }
+        if let problem = watch.problem(in: scope, connection, options.files) { throw fail(watch.error(problem)) }
     }
 
     /// Calls `requireFolder` if the last check is old enough.
@@ -140,7 +144,7 @@ public final class JournalFile {
         try requireFolder()
     }
 
-    /// The interval between checks when idle, and before a batch is written.
+    /// The interval between checks of all files when idle, and while batches are written.
     public static let (watchMilliseconds, commitWatchMilliseconds): (Int64, Int64) = (250, 20)
 
     /// Remembers the first error that leaves the disk's state unknown, and returns it.
@@ -173,7 +177,6 @@ public final class JournalFile {
             return
         }
         try requireSpace(isSmall: batches.allSatisfy(\.isSmall))
-        // Skipped if the files were checked a moment ago, after the previous batch. `finish` checks them again.
         try watchFolder(every: Self.commitWatchMilliseconds)
         try transaction { () throws(JournalError) in
             let start = nextPosition
@@ -244,7 +247,7 @@ public final class JournalFile {
         try statements.commit.run()
         flushMilliseconds = max(monotonicMilliseconds() - flushStart, flushMilliseconds / 2)
         KillPoint.pass(.committed)
-        try requireFolder()
+        try require(.wal)
         noteWAL()
         writtenAt = monotonicMilliseconds()
         if isFlushing {
