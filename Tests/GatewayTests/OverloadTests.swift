@@ -168,7 +168,7 @@ import Testing
                 pages.add(1, ordering: .relaxed)
                 var page = EntityPage(entities: [], next: "a")
                 page.aggregate = Aggregate()
-                return .json(page)
+                return .document(page.encoded())
             }
             try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
                 try await HTTPConnection.with(address) { _, writer in

@@ -105,12 +105,11 @@ import Testing
             let real = try await cluster.entities(Counter.self)
             var page = EntityPage(entities: [], next: nil)
             page.aggregate = Aggregate()
-            let withoutGroups = try JSON.encode(page)
+            let withoutGroups = page.encoded()
             var grouping = Grouping()
             for key in 0...Int64(Grouping.countMax) { grouping.add(Aggregate(), to: .integer(key)) }
             page.groups = grouping.groups
-            for (json, expected) in [(withoutGroups, Failure.Code.unreadableReply), (try JSON.encode(page), .tooLarge)]
-            {
+            for (json, expected) in [(withoutGroups, Failure.Code.unreadableReply), (page.encoded(), .tooLarge)] {
                 let counters = counters(behind: real) { _ in .document(json) }
                 #expect(await code { try await counters.groups(by: "id", as: Int.self) } == expected)
             }

@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProtocol
 import TestSupport
 import Testing
@@ -24,7 +25,7 @@ import Testing
         let selection = EntitySelection([.condition: condition], as: result, limit: limit)
         var walk = try EntityWalk(selection.typed(n: "integer"))
         for row in rows { try walk.take(row, isHidden: false, StaleStates()) }
-        return try JSON.decode(EntityPage.self, from: JSON.encode(walk.page(endingAt: nil)))
+        return try EntityPage(encoded: walk.page(endingAt: nil).encoded())
     }
 
     @Test func `a part of a sum is exact, also beyond 64 bits`() throws {
@@ -32,6 +33,34 @@ import Testing
         let part = try #require(try page(.aggregate(sum: "n", min: "n", max: "n"), rows).aggregate)
         #expect(part.count == 3 && part.sum == 2 * Int128(Int64.max) - 1 + 9_007_199_254_740_993)
         #expect(part.min == 9_007_199_254_740_993 && part.max == .integer(.max))
+    }
+
+    @Test func `groups by tag are the same with and without SQLite`() throws {
+        let parts = ["", "a:", "@a:", "@ab:", "x@a:", "@:", "@ä:"]
+        for seed in modelSeeds(fixed: 1...20, new: 200) {
+            var dice = RandomGenerator(seed: seed)
+            let rows = (0..<60).map { number in
+                let id = (0..<2).compactMap { _ in parts.randomElement(using: &dice) }.joined() + "\(number)"
+                // A number with 19 digits is left to SQLite, so the two ways alternate within a page.
+                return row(id, Int.random(in: 0..<4, using: &dice) == 0 ? "1000000000000000000" : "\(number)")
+            }
+            let result = ListResult.groups(by: "tag", sum: "n", min: "tag")
+            let groups = try #require(try page(result, rows).groups)
+            #expect(groups.count > 2 && groups.allSatisfy { $0.key == $0.aggregate.min }, "seed \(seed)")
+            #expect(try groups == page(result, where: "revision > 0", rows).groups, "seed \(seed)")
+        }
+    }
+
+    @Test func `a page has the JSON that the previous release reads`() throws {
+        let text = """
+            {"entities":[{"id":"a","revision":1,"state":{"n":1}},{"id":"b","revision":2,"state":null},\
+            {"id":"c","revision":3,"state":null,"quarantined":true}],"next":"c","keys":[1,"x",null],\
+            "aggregate":{"count":2,"sum":"-18446744073709551616","min":0.5,"max":"z"},\
+            "groups":[{"key":7,"aggregate":{"count":1,"sum":"3","min":null,"max":null}}],"stateVersion":2}
+            """
+        let page = try EntityPage(encoded: Array(text.utf8))
+        #expect(page.entities.map(\.state?.description) == [#"{"n":1}"#, "null", nil])
+        #expect(String(decoding: page.encoded(), as: UTF8.self) == text)
     }
 
     @Test(arguments: [
@@ -72,7 +101,7 @@ import Testing
             try walk.take(row("\(number)" + String(repeating: "x", count: 500), "1"), isHidden: false, StaleStates())
         }
         #expect(walk.isFull)
-        #expect(try JSON.encode(walk.page(endingAt: nil)).count < EntitySelection.pageBytesMax + 2_048)
+        #expect(walk.page(endingAt: nil).encoded().count < EntitySelection.pageBytesMax + 2_048)
     }
 
     @Test func `a list fails at a state that the serving code has not made`() throws {

@@ -32,6 +32,8 @@ package struct CheckedExpression: Sendable {
     package private(set) var integerFields: [String: String] = [:]
     /// Set if the expression is only one of those fields.
     package private(set) var plainField: String?
+    /// Whether the expression is only the ID's tag.
+    package var isTag: Bool { sql == "tag" }
 
     /// - Parameter schema: of the kind's state. Without one, the state's fields can only be shown.
     package init(_ text: String, schema: JSONValue?, for use: Use) throws(ExpressionMistake) {

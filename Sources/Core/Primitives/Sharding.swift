@@ -16,9 +16,15 @@ package struct Sharding: Hashable, Sendable {
 
     /// The first of an id's colon-separated parts that begins with `@`, such as `@acme` in `quota:@acme:2026-12`.
     package static func tag(of entity: [UInt8]) -> ArraySlice<UInt8>? {
+        entity.withUnsafeBytes { tag(in: $0)?.indices }.map { entity[$0] }
+    }
+
+    /// The same for an ID in borrowed memory.
+    package static func tag(in entity: UnsafeRawBufferPointer) -> Slice<UnsafeRawBufferPointer>? {
         var start = 0
         while start < entity.count {
-            let end = entity[start...].firstIndex(of: UInt8(ascii: ":")) ?? entity.count
+            var end = start
+            while end < entity.count, entity[end] != UInt8(ascii: ":") { end += 1 }
             if entity[start] == UInt8(ascii: "@") { return entity[start..<end] }
             start = end + 1
         }

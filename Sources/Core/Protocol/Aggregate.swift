@@ -20,33 +20,9 @@ package struct Aggregate: Hashable, Sendable {
     }
 }
 
-extension Aggregate: Codable {
-    private enum CodingKeys: CodingKey { case count, sum, min, max }
-
-    package init(from decoder: any Decoder) throws {
-        let container = try decoder.container(keyedBy: CodingKeys.self)
-        count = try container.decode(Int.self, forKey: .count)
-        min = try container.decode(JSONValue.self, forKey: .min)
-        max = try container.decode(JSONValue.self, forKey: .max)
-        guard let sum = Int128(try container.decode(String.self, forKey: .sum)) else {
-            throw DecodingError.dataCorruptedError(forKey: .sum, in: container, debugDescription: "not an integer")
-        }
-        self.sum = sum
-    }
-
-    /// The sum is a text, as it may exceed 64 bits.
-    package func encode(to encoder: any Encoder) throws {
-        var container = encoder.container(keyedBy: CodingKeys.self)
-        try container.encode(count, forKey: .count)
-        try container.encode(String(sum), forKey: .sum)
-        try container.encode(min, forKey: .min)
-        try container.encode(max, forKey: .max)
-    }
-}
-
 /// An aggregate for each value of a `group-by`: of one page on a shard's owner, or of all pages in the process that asks.
 package struct Grouping: Sendable {
-    package struct Group: Codable, Hashable, Sendable {
+    package struct Group: Hashable, Sendable {
         /// Null, a number or a text.
         package var key: JSONValue
         package var aggregate: Aggregate

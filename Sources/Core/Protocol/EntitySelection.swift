@@ -146,7 +146,7 @@ public struct EntitySelection: Hashable, Sendable {
 }
 
 /// A page of a shard's entities.
-public struct EntityPage: Codable, Hashable, Sendable {
+public struct EntityPage: Hashable, Sendable {
     public var entities: [ListedEntity]
     /// The last id that was looked at; nil if there are no more.
     public var next: String?
@@ -168,7 +168,9 @@ public struct EntityPage: Codable, Hashable, Sendable {
 }
 
 /// An entity in a list, in JSON as HTTP and the command line show it: `{"id":…,"revision":…,"state":…}`.
-public struct ListedEntity: Hashable, Sendable {
+public struct ListedEntity: Encodable, Hashable, Sendable {
+    private enum CodingKeys: CodingKey { case id, revision, state }
+
     public var id: String
     public var revision: UInt64
     /// The state as JSON; nil if only revisions were asked for.
@@ -180,28 +182,5 @@ public struct ListedEntity: Hashable, Sendable {
         self.id = id
         self.revision = revision
         self.state = state
-    }
-}
-
-extension ListedEntity: Codable {
-    private enum CodingKeys: CodingKey { case id, revision, state, quarantined }
-
-    public init(from decoder: any Decoder) throws {
-        let container = try decoder.container(keyedBy: CodingKeys.self)
-        id = try container.decode(String.self, forKey: .id)
-        revision = try container.decode(UInt64.self, forKey: .revision)
-        let isQuarantined = try container.decodeIfPresent(Bool.self, forKey: .quarantined) ?? false
-        state = isQuarantined ? nil : try container.decode(JSONText.self, forKey: .state)
-    }
-
-    public func encode(to encoder: any Encoder) throws {
-        var container = encoder.container(keyedBy: CodingKeys.self)
-        try container.encode(id, forKey: .id)
-        try container.encode(revision, forKey: .revision)
-        guard let state else {
-            try container.encodeNil(forKey: .state)
-            return try container.encode(true, forKey: .quarantined)
-        }
-        try container.encode(state, forKey: .state)
     }
 }

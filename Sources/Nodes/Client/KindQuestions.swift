@@ -57,7 +57,7 @@ package struct KindQuestions: Sendable {
     package func shard(of id: EntityID) -> Int { sharding.shard(of: id.bytes) }
 
     package func entities(in shard: Int, _ selection: EntitySelection) async throws(Failure) -> EntityPage {
-        var page: EntityPage = try await response(shard, .entities(selection)).decoded()
+        var page = try await response(shard, .entities(selection)).decoded(by: EntityPage.init(encoded:))
         let version = page.stateVersion
         for index in page.entities.indices { page.entities[index].stateVersion = version }
         return page

@@ -20,6 +20,7 @@ package final class RowEvaluator {
     /// An expression, and its result for the last entity that satisfied the condition.
     private struct Value {
         let isShown: Bool
+        let isTag: Bool
         let plainMember: PlainMember?
         /// Integers are kept apart from `other`, as copying and replacing a `JSONValue` is slow.
         var integer: Int64?
@@ -41,7 +42,7 @@ package final class RowEvaluator {
     private let filter: String?
     /// Not an array, whose checks would take a noticeable part of each entity's time.
     private let values: UnsafeMutableBufferPointer<Value>
-    /// Whether SQLite is needed only for states whose members are not plain integers.
+    /// Whether each expression is the tag or a member, so that SQLite is needed only if a member is not a plain integer.
     private let isPlain: Bool
     /// What `receive` has rejected during the step.
     private var failure: ConditionError?
@@ -61,9 +62,9 @@ package final class RowEvaluator {
         values = .allocate(capacity: expressions.count)
         _ = values.initialize(
             fromContentsOf: expressions.map {
-                Value(isShown: $0.use == .shown, plainMember: $0.plainField.map(PlainMember.init))
+                Value(isShown: $0.use == .shown, isTag: $0.isTag, plainMember: $0.plainField.map(PlainMember.init))
             })
-        let computedCount = all.count { $0.plainField == nil }
+        let computedCount = all.count { $0.plainField == nil && !$0.isTag }
         isPlain = computedCount == 0
         budget.expressionCount = max(1, computedCount)
         try addFunction()
@@ -118,18 +119,28 @@ package final class RowEvaluator {
     /// - Returns: whether the entity satisfies the condition. If it does, the results below are its own.
     @inline(__always)
     func evaluate(_ row: RowTable.Row) throws(ConditionError) -> Bool {
-        if isPlain, let state = row.state, readIntegers(in: state) { return true }
-        return try step(row)
+        guard isPlain, let state = row.state, readIntegers(in: state) else { return try step(row) }
+        // Tags come last, because `step` would take one that is already noted for that of the previous entity.
+        for position in values.indices where values[position].isTag { readTag(of: row, at: position) }
+        return true
     }
 
     @inline(__always)
     private func readIntegers(in state: UnsafeRawBufferPointer) -> Bool {
-        for position in values.indices {
+        for position in values.indices where !values[position].isTag {
             guard let integer = values[position].plainMember?.integer(in: state) else { return false }
             values[position].integer = integer
             values[position].isRepeated = false
         }
         return true
+    }
+
+    private func readTag(of row: RowTable.Row, at position: Int) {
+        let tag = Sharding.tag(in: row.id).map(UnsafeRawBufferPointer.init(rebasing:))
+        values[position].isRepeated = tag.map { repeats($0, at: position) } ?? false
+        guard !values[position].isRepeated else { return }
+        values[position].other = tag.map { .string(String(decoding: $0, as: UTF8.self)) } ?? .null
+        values[position].text = tag.map(Array.init)
     }
 
     private func step(_ row: RowTable.Row) throws(ConditionError) -> Bool {
@@ -155,7 +166,7 @@ package final class RowEvaluator {
         for position in values.indices {
             let argument = arguments?[position]
             let type = sqlite3_value_type(argument)
-            let isRepeated = type == SQLITE_TEXT && repeats(argument, at: position)
+            let isRepeated = type == SQLITE_TEXT && repeats(Self.bytes(of: argument), at: position)
             values[position].isRepeated = isRepeated
             if type == SQLITE_INTEGER {
                 values[position].integer = sqlite3_value_int64(argument)
@@ -166,11 +177,14 @@ package final class RowEvaluator {
         sqlite3_result_int(context, 1)
     }
 
-    private func repeats(_ text: OpaquePointer?, at position: Int) -> Bool {
-        guard values[position].integer == nil, let start = sqlite3_value_blob(text) else { return false }
-        let count = Int(sqlite3_value_bytes(text))
+    private static func bytes(of text: OpaquePointer?) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: sqlite3_value_blob(text), count: Int(sqlite3_value_bytes(text)))
+    }
+
+    private func repeats(_ text: UnsafeRawBufferPointer, at position: Int) -> Bool {
+        guard values[position].integer == nil, let start = text.baseAddress else { return false }
         return values[position].text?.withUnsafeBytes {
-            $0.count == count && memcmp($0.baseAddress ?? start, start, count) == 0
+            $0.count == text.count && memcmp($0.baseAddress ?? start, start, text.count) == 0
         }
             ?? false
     }
@@ -188,10 +202,7 @@ package final class RowEvaluator {
             failure = error
             return false
         }
-        let start = isText ? sqlite3_value_blob(argument) : nil
-        values[position].text = start.map {
-            Array(UnsafeRawBufferPointer(start: $0, count: Int(sqlite3_value_bytes(argument))))
-        }
+        values[position].text = isText ? Array(Self.bytes(of: argument)) : nil
         return true
     }
 

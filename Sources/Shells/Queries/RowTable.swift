@@ -127,7 +127,7 @@ final class RowTable {
         case 0: Self.provide(copying: row.id, in: context)
         case 1: sqlite3_result_int64(context, Int64(bitPattern: row.revision))
         case 2: if let state = row.state { Self.provide(copying: state, in: context) }
-        case 3: Sharding.tag(of: Array(row.id))?.withUnsafeBytes { Self.provide(copying: $0, in: context) }
+        case 3: if let tag = Sharding.tag(in: row.id) { Self.provide(copying: .init(rebasing: tag), in: context) }
         default:
             guard let state = row.state, let value = members[column - 4].integer(in: state) else { return }
             sqlite3_result_int64(context, value)

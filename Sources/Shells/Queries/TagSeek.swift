@@ -22,9 +22,7 @@ package struct TagSeek {
     package mutating func start(skipping id: UnsafeRawBufferPointer) -> [UInt8]? {
         if id.lexicographicallyPrecedes(end) { return end }
         end.removeAll(keepingCapacity: true)
-        guard id.contains(UInt8(ascii: "@")), let found = Sharding.tag(of: Array(id)), found != tag[...] else {
-            return nil
-        }
+        guard let found = Sharding.tag(in: id), !found.elementsEqual(tag) else { return nil }
         let rest = id[found.startIndex...]
         end += id[..<found.startIndex]
         if rest.lexicographicallyPrecedes(tag) {

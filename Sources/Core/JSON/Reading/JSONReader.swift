@@ -59,7 +59,7 @@ public struct JSONReader {
     }
 
     /// The value, of any type.
-    func any() throws -> JSONValue {
+    package func any() throws -> JSONValue {
         document.markRead(index)
         return try document.value(at: index)
     }

@@ -163,7 +163,7 @@ final class CallerReads {
         switch page {
         case .success(var page):
             page.stateVersion = stateVersion
-            return .json(page)
+            return .document(page.encoded())
         case .failure(let error): return .failed(RequestFailure(.invalid, error.code, error.message))
         }
     }
