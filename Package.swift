@@ -331,7 +331,7 @@ let package = Package(
         .suite(
             "CrashTestingTests",
             core("CHoldfastSQLite", "HoldfastCrashTesting", "HoldfastMigrations", "HoldfastProcesses")),
-        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastSimulator", "HoldfastTesting")),
+        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastLedger", "HoldfastSimulator", "HoldfastTesting")),
         .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
         .suite(
             "MacrosTests",

@@ -1,6 +1,7 @@
 import Holdfast
 import HoldfastEntities
 import HoldfastJSON
+import HoldfastLedger
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastTesting
@@ -130,10 +131,11 @@ import Testing
                 }
                 selection.condition = "id <= 'c3'" + selection.condition
                 let first = ShardQuestion(kind: question.kind, shard: question.shard, .read(.entities(selection)))
-                var page: EntityPage? = try? await real.channel.perform(.shard(first), timeout: real.timeout).decoded()
+                let response = await real.channel.perform(.shard(first), timeout: real.timeout)
+                var page = try? response.decoded(by: EntityPage.init(encoded:))
                 // On a busy machine, the page has ended earlier by itself.
                 if page?.next == nil { page?.next = "c3" }
-                return .document((try? JSON.encode(page)) ?? [])
+                return .document(page?.encoded() ?? [])
             }
             #expect(try await paged.sum(of: "balance") == 1_830)
             #expect(try await paged.groups(by: "balance % 2", as: Int.self, sum: "balance").map(\.sum) == [930, 900])
@@ -175,6 +177,40 @@ import Testing
             try await fill(counters, Array(repeating: ("a", 1), count: 3))
             let between = try await check(after: origin)
             #expect(await code { try await counter.state(asOf: between) } == .erased)
+        }
+    }
+
+    @Test func `an earlier balance is found with a logarithmic number of events`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self, Ledger.self], shards: 1) { cluster in
+            let counter = try await cluster.entities(Counter.self)["a"]
+            let ledger = try await cluster.entities(Ledger.self)["a"]
+            for step in 1...128 as ClosedRange<Int64> {
+                if step % 10 == 0 {
+                    try await counter.send(Counter.SetBalance(to: step))
+                    try await ledger.send(Ledger.Reserve(hold: "h\(step)", by: -1))
+                } else {
+                    try await counter.send(Counter.Add(by: step))
+                    try await ledger.send(Ledger.Add(by: step))
+                }
+            }
+            let reads = Mutex(0)
+            var counted = Intercepted(real: counter.channel, intercept: { _ in nil })
+            counted.observe = { if case .history(let history) = $0 { reads.withLock { $0 += Int(history.limit) } } }
+            let times = try await counter.events().reduce(into: []) { $0.append($1.recordedAt) }
+            for time in Set(times) {
+                let revision = UInt64(times.count { $0 <= time })
+                let search = PastState(of: Counter.self, counter.bytes, at: time, counted, timeout: counter.timeout)
+                let past = try await search.read { _ in Issue.record("an event was replayed") }
+                let expected = try await counter.state(at: revision)
+                #expect(try past.revision == revision && past.known?.value == JSON.encode(expected))
+                #expect(reads.withLock { exchange(&$0, with: 0) } <= 10)
+            }
+            let ledgerTimes = try await ledger.events().reduce(into: []) { $0.append($1.recordedAt) }
+            for time in Set(ledgerTimes) {
+                let (state, reached) = try await ledger.state(asOf: time)
+                #expect(reached == ledgerTimes.count { $0 <= time })
+                #expect(try await state == ledger.state(at: reached))
+            }
         }
     }
 
@@ -268,9 +304,11 @@ import Testing
 
 private struct Intercepted: RequestSender {
     var real: any ClusterAccess
+    var observe: @Sendable (Request) -> Void = { _ in }
     var intercept: @Sendable (ShardQuestion) async -> Response?
 
     func perform(_ request: Request, timeout: Duration) async -> Response {
+        observe(request)
         if case .shard(let question) = request, let response = await intercept(question) { return response }
         return await real.perform(request, timeout: timeout)
     }

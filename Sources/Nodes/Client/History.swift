@@ -71,16 +71,17 @@ extension EntityReference {
     /// The times are the shard's, as in `RecordedEvent.recordedAt`. A future time gives the current state.
     /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on; `shard-time-ahead`
     ///   if a clock was ahead, and the result depends on when an event with a future timestamp really happened.
-    /// - Complexity: all events up to that time, unless there are no later ones.
+    /// - Complexity: logarithmic for a ``Counter``. Other kinds apply all events up to that time, unless there are no
+    ///   later ones.
     public func state(asOf time: Moment) async throws(Failure) -> (state: E, revision: UInt64) {
         var state = E()
         let forms = servingForms
-        let past = try await PastState(of: E.kind, bytes, at: time, channel, timeout: timeout).read {
+        let past = try await PastState(of: E.self, bytes, at: time, channel, timeout: timeout).read {
             (stored) async throws(Failure) in
             for part in try await decode(stored, forms) { state.apply(part.event) }
         }
-        guard let current = past.current else { return (state, past.revision) }
-        return (try await self.state(from: current), past.revision)
+        guard let known = past.known else { return (state, past.revision) }
+        return (try await self.state(from: known), past.revision)
     }
 
     private func history(after revision: UInt64, _ consistency: ReadConsistency) -> EntityHistory {

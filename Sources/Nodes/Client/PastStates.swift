@@ -1,57 +1,108 @@
 package import HoldfastEntities
+internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 
 /// Finds out what an entity's state was at a time, for Swift, HTTP and the command line.
+///
+/// Its methods throw `.historyTrimmed` or `.erased` if events are gone that the result depends on, and
+/// `shard-time-ahead` if it depends on when an event with a timestamp in the future really happened.
 package struct PastState {
+    /// Where the time lies in the entity's history.
+    private enum Place {
+        /// The entity has not changed since.
+        case current
+        case beforeFirstEvent
+        /// After this event, and before the next one. The entity's events begin after the revision `origin`.
+        case after(EntityEvent, origin: UInt64)
+    }
+
     private let channel: any ClusterAccess
-    private let kind: String
+    private let type: any Entity.Type
     private let entity: [UInt8]
     private let time: Moment
     private let timeout: Duration
+    private var kind: String { type.kind }
 
-    package init(of kind: String, _ entity: [UInt8], at time: Moment, _ channel: any ClusterAccess, timeout: Duration) {
+    package init(
+        of type: any Entity.Type, _ entity: [UInt8], at time: Moment, _ channel: any ClusterAccess, timeout: Duration
+    ) {
         self.channel = channel
-        self.kind = kind
+        self.type = type
         self.entity = entity
         self.time = time
         self.timeout = timeout
     }
 
-    /// Gets the current state if it was the same then. Otherwise passes the events up to that time to `apply`, which
-    /// begins with the initial state.
+    /// The last event up to the time; nil if there is none, or if the entity has not changed since.
+    /// - Complexity: reads a logarithmic number of events.
+    package func lastEvent() async throws(Failure) -> EntityEvent? {
+        if case .after(let event, _) = try await place(given: current()) { event } else { nil }
+    }
+
+    /// Gets the state without a replay where that is possible. Otherwise passes the events up to the time to `apply`,
+    /// which begins with the initial state.
     /// - Returns: the revision at that time, and the response with the state unless that is the result of `apply`.
-    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on; `shard-time-ahead`
-    ///   if it depends on when an event with a timestamp in the future really happened.
     package func read(applying apply: (EntityEvent) async throws(Failure) -> Void) async throws(Failure) -> (
-        revision: UInt64, current: Answered?
+        revision: UInt64, known: Answered?
     ) {
-        let now = try await current()
-        if try await isUnchanged(now) { return (now.revision, now) }
+        var answer = try await current()
+        switch try await place(given: answer) {
+        case .current: return (answer.revision, answer)
+        case .beforeFirstEvent: return (0, nil)
+        case .after(let last, let origin):
+            // An application's own kind may have the name and the events of the built-in counter, but another state.
+            guard type == Counter.self, let balance = last.counterChange?.balance else {
+                try await replay(after: origin, through: last.revision, apply)
+                return (last.revision, nil)
+            }
+            answer.revision = last.revision
+            answer.value = JSON.object { $0.member("balance", balance) }
+            return (last.revision, answer)
+        }
+    }
+
+    /// A binary search over the revisions, which works because a shard's time never goes back.
+    private func place(given now: Answered) async throws(Failure) -> Place {
+        guard var next = try await newestEventAfterTime(now) else { return .current }
         let origin = try await origin()
-        var revision = origin
-        var from = LogIndex.zero
-        var lastIncluded: Moment?
-        // A shard's time never goes back, and the newest event is known to be later.
-        while revision < now.revision {
+        var last: EntityEvent?
+        while case let low = last?.revision ?? origin, next.revision > low + 1 {
             guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
-            let page = try await events(after: revision, from: from, limit: EntityHistory.limitMax)
+            let middle = low + (next.revision - low) / 2
+            // If that revision is trimmed, this is the oldest event that is left.
+            guard let event = try await storedEvents(after: middle - 1, from: last?.index ?? .zero).first else {
+                throw trimmed
+            }
+            if event.recordedAt <= time.milliseconds {
+                last = event
+            } else if event.revision == middle {
+                next = event
+            } else {
+                throw trimmed
+            }
+        }
+        // The time may be before the erasure.
+        if last == nil, origin > 0 { throw erased }
+        try await checkCut(between: last.map { Moment(milliseconds: $0.recordedAt) }, and: next, in: now.shard)
+        return last.map { .after($0, origin: origin) } ?? .beforeFirstEvent
+    }
+
+    private func replay(after origin: UInt64, through end: UInt64, _ apply: (EntityEvent) async throws(Failure) -> Void)
+        async throws(Failure)
+    {
+        var (revision, from) = (origin, LogIndex.zero)
+        while revision < end {
+            guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
+            let limit = min(UInt32(clamping: end - revision), EntityHistory.limitMax)
+            let page = try await storedEvents(after: revision, from: from, limit: limit)
             guard !page.isEmpty else { throw trimmed }
             for event in page {
                 guard event.revision == revision + 1 else { throw trimmed }
-                guard event.recordedAt <= time.milliseconds else {
-                    // The time may be before the erasure.
-                    if origin > 0, revision == origin { throw erased }
-                    try await checkCut(between: lastIncluded, and: event, in: now.shard)
-                    return (revision, nil)
-                }
                 try await apply(event)
-                revision = event.revision
-                from = event.index
-                lastIncluded = Moment(milliseconds: event.recordedAt)
+                (revision, from) = (event.revision, event.index)
             }
         }
-        return (revision, nil)
     }
 
     /// An event with a timestamp in the future may really have happened before the requested time. Leaving it out is
@@ -72,11 +123,12 @@ package struct PastState {
                 + "the current state, or list the entity's events and ask for the timestamp of one of them")
     }
 
-    /// Whether the entity's newest event is not after the time.
-    private func isUnchanged(_ now: Answered) async throws(Failure) -> Bool {
-        guard now.revision > 0 else { return true }
-        if let newest = try await events(after: now.revision - 1).first {
-            return newest.recordedAt <= time.milliseconds
+    /// The entity's newest event, if that is after the time.
+    private func newestEventAfterTime(_ now: Answered) async throws(Failure) -> EntityEvent? {
+        guard now.revision > 0 else { return nil }
+        if let newest = try await storedEvents(after: now.revision - 1).first {
+            guard newest.revision == now.revision else { throw trimmed }
+            return newest.recordedAt <= time.milliseconds ? nil : newest
         }
         // All its events are trimmed, so they are not later than the shard's oldest one. That holds only on one
         // replica, and unless the entity is erased meanwhile.
@@ -88,7 +140,7 @@ package struct PastState {
             throw Failure(.unavailable, "the entity or its shard's leader has changed during the read; ask again")
         }
         guard let oldest = page.events.first, Moment(oldest.recordedAt) <= time else { throw trimmed }
-        return true
+        return nil
     }
 
     /// The revision of the entity's last erasure, or 0.
@@ -112,14 +164,13 @@ package struct PastState {
         }
     }
 
-    private func events(after revision: UInt64, from: LogIndex = .zero, limit: UInt32 = 1) async throws(Failure)
+    private func storedEvents(after revision: UInt64, from: LogIndex = .zero, limit: UInt32 = 1) async throws(Failure)
         -> [EntityEvent]
     {
         let history = EntityHistory(
             kind: kind, entity: entity, after: revision, from: from, limit: limit, consistency: .linearizable)
-        do throws(Failure) { return try await channel.events(history, checksEnd: false, timeout: timeout).events } catch
-        {
-            throw error.code == .erased ? erased : error.code == .historyTrimmed ? trimmed : error
+        do throws(Failure) { return try await channel.storedEvents(history, timeout: timeout).events } catch {
+            throw error.code == .erased ? erased : error
         }
     }
 

@@ -220,7 +220,7 @@ private let replays = Allowance(4)
 private let replayTimeout = Duration.seconds(10)
 
 /// The caller must release `replays`.
-private func beginReplay(_ request: APIRequest) async throws -> EntityReplay {
+private func beginReplay(_ request: APIRequest) async throws -> KindRuntime {
     let kind = request.target.kind
     guard let runtime = await request.backend.runningKinds().first(where: { $0.name == kind }) else {
         throw GatewayError(
@@ -232,17 +232,16 @@ private func beginReplay(_ request: APIRequest) async throws -> EntityReplay {
             "\(replays.limit) earlier states are being rebuilt already; this attempt had no effect. Ask again a little later."
         )
     }
-    return EntityReplay(runtime)
+    return runtime
 }
 
 private func state(at time: Moment, _ request: APIRequest) async throws -> QueryResult {
-    var replay = try await beginReplay(request)
+    let runtime = try await beginReplay(request)
     defer { replays.release() }
+    var replay = EntityReplay(runtime)
     let deadline = ContinuousClock.now + replayTimeout
-    let target = request.target
-    let past = try await PastState(of: target.kind, target.id, at: time, request.backend, timeout: request.timeout).read
-    {
-        (event) throws(Failure) in
+    let state = PastState(of: runtime.entity, request.target.id, at: time, request.backend, timeout: request.timeout)
+    let past = try await state.read { (event) throws(Failure) in
         guard ContinuousClock.now < deadline else {
             throw Failure(
                 .timedOut,
@@ -251,13 +250,13 @@ private func state(at time: Moment, _ request: APIRequest) async throws -> Query
         }
         try replay.apply(event.event.bytes, of: event.version ?? 1)
     }
-    return QueryResult(reply: JSONText(checked: try past.current?.value ?? replay.state()), revision: past.revision)
+    return QueryResult(reply: JSONText(checked: try past.known?.value ?? replay.state()), revision: past.revision)
 }
 
 /// Rebuilds an earlier state.
 /// - Complexity: all events up to that revision.
 private func replay(to revision: UInt64, _ request: APIRequest) async throws -> JSONText {
-    var replay = try await beginReplay(request)
+    var replay = EntityReplay(try await beginReplay(request))
     defer { replays.release() }
     var from = LogIndex.zero
     let deadline = ContinuousClock.now + replayTimeout

@@ -18,6 +18,8 @@ protocol BalanceKind: Entity {
     >
     /// The amount of an event, its cause and the balance after it; nil if the event is no change of the balance.
     static func change(in stored: EntityEvent) throws -> (amount: Int64, cause: String?, balance: Int64?)?
+    /// The balance after an event, if its entry tells.
+    static func balance(after stored: EntityEvent) throws -> Int64?
 }
 
 extension Counter: BalanceKind {
@@ -34,6 +36,8 @@ extension Counter: BalanceKind {
         case .incremented(let by): (by, stored.counterChange?.cause, stored.counterChange?.balance)
         }
     }
+
+    static func balance(after stored: EntityEvent) -> Int64? { stored.counterChange?.balance }
 }
 
 extension Ledger: BalanceKind {
@@ -55,6 +59,10 @@ extension Ledger: BalanceKind {
         case .windowEnded(let by, let balance): (by, "expire", balance)
         case .reserved, .extended, .released, .expired, .forgotten, .undelivered, .windowStarted: nil
         }
+    }
+
+    static func balance(after stored: EntityEvent) throws -> Int64? {
+        try JSON.read(stored.event.bytes) { try $0.onlyMember().value.member("balance").int64() }
     }
 }
 
@@ -86,21 +94,33 @@ struct BalanceGet<Kind: BalanceKind>: AsyncParsableCommand, ShowingCommand {
             let all = try await Kind.entities(in: cluster, asking: ids[0], timeout: self.cluster.limit)
             for start in stride(from: 0, to: ids.count, by: Self.readsMax) {
                 let positions = start..<min(start + Self.readsMax, ids.count)
-                let reads = positions.map { position in Task { try await read(all[entities[position]]) } }
+                let reads = positions.map { position in Task { try await read(entities[position], of: all, cluster) } }
                 for (id, read) in zip(ids[positions], reads) {
-                    let (state, revision) = try await read.value
+                    let (balance, revision) = try await read.value
                     output.show(
-                        EntityReport(entity: id, value: state.balance, revision: revision),
-                        text: (ids.count > 1 ? Printable.text(id) + "\t" : "") + "\(state.balance)")
+                        EntityReport(entity: id, value: balance, revision: revision),
+                        text: (ids.count > 1 ? Printable.text(id) + "\t" : "") + "\(balance)")
                 }
             }
         }
         past.noteDate(output)
     }
 
-    private func read(_ entity: EntityReference<Kind>) async throws -> (state: Kind, revision: UInt64) {
-        if let time = past.at { return try await entity.state(asOf: time) }
-        return try await entity.state(consistency: options.consistency)
+    private func read(_ id: EntityID, of all: EntityCollection<Kind>, _ connection: Cluster) async throws -> (
+        balance: Int64, revision: UInt64
+    ) {
+        let entity = all[id]
+        guard let time = past.at else {
+            let (state, revision) = try await entity.state(consistency: options.consistency)
+            return (state.balance, revision)
+        }
+        // A ledger's whole state needs a replay because of its holds, but each event has the balance.
+        let search = PastState(of: Kind.self, id.bytes, at: time, connection, timeout: cluster.limit)
+        if let event = try await search.lastEvent(), let balance = try Kind.balance(after: event) {
+            return (balance, event.revision)
+        }
+        let (state, revision) = try await entity.state(asOf: time)
+        return (state.balance, revision)
     }
 }
 
@@ -172,13 +192,13 @@ struct BalanceList<Kind: BalanceKind>: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         var rows = RowStream(["id", "balance", "revision"], output, format) { cells in cells[0] + "\t" + cells[1] }
+        let coder = JSONCoder<Kind>()
         try await range.list(Kind.kind, filter, in: cluster, output) { page in
-            try rows.print(page.map(row))
+            try rows.print(page.map { try row(of: $0, coder) })
         }
     }
 
-    private func row(of entity: ListedEntity) throws -> [JSONValue] {
-        let balance = try JSON.decode(Kind.self, from: entity.stateText.bytes).balance
-        return [.string(entity.id), .integer(balance), JSONValue(entity.revision)]
+    private func row(of entity: ListedEntity, _ coder: JSONCoder<Kind>) throws -> [JSONValue] {
+        [.string(entity.id), .integer(try coder.decode(entity.stateText.bytes).balance), JSONValue(entity.revision)]
     }
 }

@@ -372,10 +372,10 @@ struct RawEntity {
             )
         }
         var replay = EntityReplay(KindRuntime(type))
-        let past = try await PastState(of: kind, id, at: time, cluster, timeout: timeout).read {
+        let past = try await PastState(of: type, id, at: time, cluster, timeout: timeout).read {
             (event) throws(Failure) in try replay.apply(event.event.bytes, of: event.version ?? 1)
         }
-        return (try past.current?.value ?? replay.state(), past.revision)
+        return (try past.known?.value ?? replay.state(), past.revision)
     }
 
     /// A query's reply as JSON.
