@@ -16,38 +16,57 @@ extension CSV {
 
     /// Without a line end.
     package func row(_ cells: [Cell]) -> String {
-        cells.map(Self.written).joined(separator: String(Unicode.Scalar(delimiter)))
+        var row: [UInt8] = []
+        row.reserveCapacity(128)
+        for position in cells.indices {
+            if position > 0 { row.append(delimiter) }
+            Self.append(cells[position], to: &row)
+        }
+        return String(decoding: row, as: UTF8.self)
     }
 
-    private static func written(_ cell: Cell) -> String {
+    private static func append(_ cell: Cell, to row: inout [UInt8]) {
         switch cell {
         case .plain(let text):
             // Gnumeric would take the minus in `"a",-3` for a delimiter. In quotes it is still a number.
-            let needsQuotes = text.hasPrefix("-") || dialects.contains { text.utf8.contains($0.delimiter) }
-            return needsQuotes ? quoted(text) : text
+            let needsQuotes =
+                text.utf8.first == UInt8(ascii: "-") || text.utf8.contains { dialects.contains(CSV(delimiter: $0)) }
+            if needsQuotes { append(quoted: text, to: &row) } else { row += text.utf8 }
         // Always in quotes, as the spreadsheet may also split at other delimiters.
-        case .text(let text): return quoted(staysText(text) ? text : TextFormula.of(text))
+        case .text(let text): append(quoted: staysText(text) ? text : TextFormula.of(text), to: &row)
         }
     }
 
-    private static func quoted(_ text: String) -> String {
-        "\"" + text.unicodeScalars.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\""
+    private static func append(quoted text: String, to row: inout [UInt8]) {
+        row.append(.quote)
+        for byte in text.utf8 {
+            if byte == .quote { row.append(.quote) }
+            row.append(byte)
+        }
+        row.append(.quote)
     }
 
     /// False for what could be a number, a formula, a truth value, or a date such as `Dec-1`, and for what would lose a
     /// character.
     private static func staysText(_ text: String) -> Bool {
-        guard !text.unicodeScalars.contains(where: { Printable.isControl($0) }), text.last?.isWhitespace == false else {
-            return false
-        }
-        let word = text.prefix(while: \.isLetter).lowercased()
-        guard !word.isEmpty else { return text.hasPrefix("{") || text.hasPrefix("[") }
-        let isDate = word.count >= 3 && dateWords.contains { $0.hasPrefix(word) } && text.contains(where: \.isNumber)
-        return !isDate && !["true", "false"].contains(word)
+        let scalars = text.unicodeScalars
+        guard !scalars.contains(where: { Printable.isControl($0) }), scalars.last?.properties.isWhitespace == false
+        else { return false }
+        let word = String(scalars.prefix(while: isLetter)).lowercased()
+        guard !word.isEmpty else { return scalars.first == "{" || scalars.first == "[" }
+        let isDate = dateWords.contains(word) && text.contains(where: \.isNumber)
+        return !isDate && word != "true" && word != "false"
     }
 
-    private static let dateWords = [
-        "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
-        "december", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
-    ]
+    /// Unicode's tables are too slow for every letter of a million IDs.
+    private static func isLetter(_ scalar: Unicode.Scalar) -> Bool {
+        scalar.isASCII ? ("a"..."z").contains(scalar) || ("A"..."Z").contains(scalar) : scalar.properties.isAlphabetic
+    }
+
+    /// The names of months and days, and their abbreviations of at least three letters.
+    private static let dateWords = Set(
+        [
+            "january", "february", "march", "april", "may", "june", "july", "august", "september", "october",
+            "november", "december", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
+        ].flatMap { name in (3...name.count).map { String(name.prefix($0)) } })
 }

@@ -48,8 +48,10 @@ struct ListOptions: ParsableArguments {
             query[.order] = orderBy
             var cursor = after
             var left = limit ?? .max
+            // A page reads one more entity to see whether it is the last. A full one would need another request for that.
+            let pageLimit = orderBy == nil ? Self.pageLimit - 1 : Self.pageLimit
             while true {
-                let page = try await questions.list(query, after: cursor, limit: min(left, Self.pageLimit))
+                let page = try await questions.list(query, after: cursor, limit: min(left, pageLimit))
                 try take(page.entities)
                 left -= page.entities.count
                 cursor = page.next

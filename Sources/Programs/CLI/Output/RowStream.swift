@@ -34,7 +34,7 @@ struct RowStream {
             } else if isCSV {
                 Spreadsheet.print(row)
             } else {
-                StandardOutput.line(line(row.map { $0.isNull ? "" : Printable.text($0.string ?? $0.description) }))
+                StandardOutput.line(line(row.map { $0.isNull ? "" : Printable.text($0.cellText) }))
             }
         }
         StandardOutput.flush()
@@ -45,6 +45,17 @@ struct RowStream {
             Spreadsheet.print(header: columns)
         } else if hasTitles, !isJSON {
             StandardOutput.line(line(columns.map { $0.uppercased() }))
+        }
+    }
+}
+
+extension JSONValue {
+    /// A string without its quotes, and anything else as JSON.
+    var cellText: String {
+        switch self {
+        case .string(let text): text
+        case .integer(let number): String(number)
+        default: description
         }
     }
 }

@@ -30,6 +30,6 @@ enum Spreadsheet {
         if value.isNull { return .plain("") }
         // Spreadsheets keep 15 digits, so a longer integer stays exact only as a text.
         let isPlain = value.bool != nil || value.double.map { $0.magnitude < 1e15 } == true
-        return isPlain ? .plain(value.description) : .text(value.string ?? value.description)
+        return isPlain ? .plain(value.cellText) : .text(value.cellText)
     }
 }
