@@ -1,17 +1,17 @@
-// Makes the calls of `tools/measure client-calls` through one Node.js client, and reports its own CPU time.
+// Makes the calls of `tools/measure client-calls` through one Node.js client, and reports their CPU time and duration.
 //
-// Usage: caller.cjs fetch|node:http holdfast|postgres ADDRESS CALLERS
+// Usage: caller.cjs holdfast|postgres ADDRESS CALLERS
 // Each line of the input names a job and a number of calls. The jobs are those of caller.py.
 
 const { createInterface } = require("node:readline");
 const statements = require("./statements.json");
 
-const [transport, system, address, callers] = process.argv.slice(2);
+const [system, address, callers] = process.argv.slice(2);
 const customers = 1_000;
 const limit = 1e15;
 
 function holdfastJobs() {
-  const client = new (require("holdfast").Client)(address, { transport });
+  const client = new (require("holdfast").Client)(address);
   return {
     increment: (customer, key) => client.counter(`bench-${customer}`).add({ by: 1 }, { key }),
     read: (customer) => client.counter(`bench-${customer}`).balance(),
@@ -57,10 +57,10 @@ async function main() {
     const call = async () => {
       while (waiting.length > 0) await jobs[name](...waiting.pop());
     };
-    const before = process.cpuUsage();
+    const [before, start] = [process.cpuUsage(), performance.now()];
     await Promise.all(Array.from({ length: Number(callers) }, call));
     const { user, system: kernel } = process.cpuUsage(before);
-    console.log(`${(user + kernel) / 1e6}`);
+    console.log(`${(user + kernel) / 1e6} ${(performance.now() - start) / 1e3}`);
   }
   process.exit();
 }

@@ -1,4 +1,4 @@
-"""Makes the calls of `tools/measure client-calls` through one Python client, and reports its own CPU time.
+"""Makes the calls of `tools/measure client-calls` through one Python client, and reports their CPU time and duration.
 
 Usage: caller.py blocking|asyncio holdfast|redis|postgres ADDRESS CALLERS
 Each line of the input names a job and a number of calls. The jobs are those of caller.cjs.
@@ -80,10 +80,13 @@ def psycopg_jobs(url: str) -> Jobs:
 async def asyncpg_jobs(url: str, size: int) -> Jobs:
     import asyncpg
 
-    pool = await asyncpg.create_pool(url, min_size=size, max_size=size)
+    # asyncpg's own pool resets a connection after each use, which would double its cost.
+    idle = [await asyncpg.connect(url) for _ in range(size)]
 
-    def query(name: str, *values: object) -> Any:
-        return pool.fetch(STATEMENTS[name], *values)
+    async def query(name: str, *values: object) -> None:
+        connection = idle.pop()
+        await connection.fetch(STATEMENTS[name], *values)
+        idle.append(connection)
 
     async def paid(customer: int, key: str) -> None:
         await query("reserve", key, customer + 1)
@@ -115,9 +118,9 @@ async def main(runtime: str, system: str, address: str, callers: int) -> None:
 
     for name, count in map(str.split, sys.stdin):
         arguments = [(random.randrange(CUSTOMERS), str(uuid.uuid4())) for _ in range(int(count))]
-        before = time.process_time()
+        before, start = time.process_time(), time.monotonic()
         await asyncio.gather(*(call(jobs[name], arguments) for _ in range(callers)))
-        print(time.process_time() - before, flush=True)
+        print(time.process_time() - before, time.monotonic() - start, flush=True)
 
 
 asyncio.run(main(sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])))

@@ -23,15 +23,10 @@ REQUIREMENTS = [
     "aiohappyeyeballs==2.7.1", "asyncpg==0.32.0", "limits==5.8.0", "psycopg[binary]==3.3.11", "redis==8.2.1"]
 # Each job, with the calls of one measurement for each of --seconds.
 JOBS = {"increment": 500, "read": 500, "metered": 250, "paid": 125}
-CALLERS = {"blocking Python": 1, "asyncio": 16, "Node.js": 16}
+CALLERS = {"blocking Python": 1, "asyncio": 16, "Node.js, one caller": 1, "Node.js": 16}
 # Node.js needs some thousand calls until it has compiled their code.
-WARM_UP_ROUNDS = {"blocking Python": 0.2, "asyncio": 0.2, "Node.js": 2}
+WARM_UP_ROUNDS = {"blocking Python": 0.2, "asyncio": 0.2, "Node.js, one caller": 4, "Node.js": 4}
 OURS = "Holdfast"
-
-
-class TaggedKinds(Holdfast):
-    def node_options(self) -> list[str]:
-        return ["--kinds", "counter,ledger", "--tagged-kinds", "counter,ledger"]
 
 
 @dataclass
@@ -41,14 +36,15 @@ class Caller:
     system: str
     process: subprocess.Popen[str]
 
-    def call(self, job: str, count: int) -> float:
-        """Returns the calls per CPU second of the caller's process."""
+    def call(self, job: str, count: int) -> tuple[float, float]:
+        """Returns the calls per second, and the µs of CPU time that each has taken in the caller's process."""
         assert self.process.stdout
         print(job, count, file=self.process.stdin, flush=True)
         if not (line := self.process.stdout.readline()):
             raise RuntimeError(f"the caller for {self.name} in {self.runtime} has failed")
-        print(f"{job} in {self.runtime}, {self.name}: {1e6 * float(line) / count:,.0f} µs", file=sys.stderr)
-        return count / float(line)
+        cpu, duration = map(float, line.split())
+        print(f"{job} in {self.runtime}, {self.name}: {count / duration:,.0f}/s", file=sys.stderr)
+        return count / duration, 1e6 * cpu / count
 
 
 def _install_peers() -> None:
@@ -80,8 +76,8 @@ def _callers(run: Run, addresses: dict[str, str]) -> Iterator[list[Caller]]:
         *[(runtime, name, [*python, mode], system)
           for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
           for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]],
-        ("Node.js", OURS, [*node, "node:http"], "holdfast"), ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
-        ("Node.js", "pg", [*node, "none"], "postgres")]
+        *[(runtime, name, node, system)
+          for runtime in ("Node.js, one caller", "Node.js") for name, system in [(OURS, "holdfast"), ("pg", "postgres")]]]
     with contextlib.ExitStack() as stack:
         callers = []
         for runtime, name, command, system in cases:
@@ -106,21 +102,22 @@ def _check_totals(node: Holdfast, postgres: KeyedPostgres, made: collections.Cou
             raise RuntimeError(f"after {made[system, job]:,} calls of {job}, {system} shows {count:,}")
 
 
-def _report(run: Run, job: str, runtime: str, rates: dict[str, list[float]]) -> None:
-    work = f"{job} in {runtime}"
-    run.figure(f"{work}: calls per CPU second of the client", rates[OURS])
-    for name, theirs in rates.items():
+def _report(run: Run, job: str, runtime: str, results: dict[str, list[tuple[float, float]]]) -> None:
+    rates = {name: [rate for rate, _ in rounds] for name, rounds in results.items()}
+    for name, rounds in results.items():
+        cpu = f"{number(median(cpu for _, cpu in rounds))} µs of the caller's CPU time"
         if name == OURS:
-            continue
-        ratios = [a / b for a, b in zip(rates[OURS], theirs, strict=True)]
-        run.figure(f"the same against {name}, which makes {number(median(theirs))}", ratios)
+            run.figure(f"{job} in {runtime}, with {cpu}: calls/s", rates[OURS])
+        else:
+            ratios = [a / b for a, b in zip(rates[OURS], rates[name], strict=True)]
+            run.figure(f"the same against {name}, which makes {number(median(rates[name]))} with {cpu}", ratios)
 
 
 def client_calls(run: Run) -> None:
-    """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg and pg."""
+    """The rate and CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg and pg."""
     _install_peers()
     made: collections.Counter[tuple[str, str]] = collections.Counter()
-    with (TaggedKinds(run, 1, has_http=True) as node, Redis(run) as redis,
+    with (Holdfast(run, 1, has_http=True) as node, Redis(run) as redis,
           KeyedPostgres(run, KEYS) as postgres):
         for schema in (METERED, PAID):
             postgres.psql("-v", f"keys={KEYS}", "-f", HERE / f"postgres/{schema.name}-call-schema.sql")
@@ -136,19 +133,19 @@ def client_calls(run: Run) -> None:
                 peers = [each for each in callers if each.runtime == runtime
                          and (each.system != "redis" or job in ("increment", "read"))]
                 warm_up = int(count * WARM_UP_ROUNDS[runtime])
-                rates: dict[str, list[float]] = {each.name: [] for each in peers}
+                results: dict[str, list[tuple[float, float]]] = {each.name: [] for each in peers}
                 for each in peers:
                     each.call(job, warm_up)
                     made[each.system, job] += warm_up + count * len(run.rounds)
                 for each in run.alternating(*peers):
-                    rates[each.name].append(each.call(job, count))
-                _report(run, job, runtime, rates)
+                    results[each.name].append(each.call(job, count))
+                _report(run, job, runtime, results)
         _check_totals(node, postgres, made)
 
 
-def _hits(workers: list[subprocess.Popen[str]], seconds: int) -> Sample:
+def _hits(workers: list[subprocess.Popen[str]], seconds: int, mode: str = "") -> Sample:
     for worker in workers:
-        print(seconds, file=worker.stdin, flush=True)
+        print(seconds, mode, file=worker.stdin, flush=True)
     hits = sum(int(worker.stdout.readline()) for worker in workers if worker.stdout)
     return Sample(hits, hits / seconds)
 
@@ -172,10 +169,10 @@ def limits(run: Run) -> None:
             for system, uri in uris.items()
         }
         hits = {system: _hits(workers[system], 2).operations for system in uris}
-        for count in (1, 8):
-            names = {system: f"{system.name}, {count} of the processes" for system in uris}
+        for count, mode in [(1, ""), (1, " with headers"), (8, "")]:
+            names = {system: f"{system.name}, {count} of the processes{mode}" for system in uris}
             for system in run.alternating(*uris):
-                work = partial(_hits, workers[system][:count], run.seconds)
+                work = partial(_hits, workers[system][:count], run.seconds, mode)
                 hits[system] += run.measure(names[system], system, work).operations
             run.figure(f"{names[node]}: hits/s", run.values(names[node]))
             run.ratio(f"the same against {redis.name}", names[node], names[redis])

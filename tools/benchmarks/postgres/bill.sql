@@ -1,1 +1,1 @@
-SELECT substr(id, 1, strpos(id, '-') + 3), sum(balance) FROM keyed_counters WHERE id LIKE '%-%' GROUP BY 1;
+SELECT split_part(id, ':', 2), sum(balance) FROM keyed_counters WHERE id LIKE 'usage:%' GROUP BY 1;
