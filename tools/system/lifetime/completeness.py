@@ -12,9 +12,11 @@ _RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line", "ma
 
 def _offered() -> set[str]:
     """`ReferenceTests` keeps these pages equal to what the program has."""
-    headings = re.findall(r"^#+ `([a-z -]+)`$", (_REFERENCE / "commands.md").read_text(), re.MULTILINE)
-    # A heading with subcommands is no command, except `node`.
-    commands = set(headings) - {heading.rpartition(" ")[0] for heading in headings} | {"node"}
+    index = (_REFERENCE / "commands.md").read_text()
+    groups = re.findall(r"^- `([a-z-]+)`: .*?(?: Subcommands: (.*))?$", index, re.MULTILINE)
+    commands = {f"{group} {name}".strip() for group, names in groups for name in re.findall("[a-z-]+", names) or [""]}
+    # Of the commands with subcommands, only `node` also runs by itself.
+    commands.add("node")
     settings = re.findall(r"^- `([a-z][a-z0-9-]*)` \((.*?)\):", (_REFERENCE / "settings.md").read_text(), re.MULTILINE)
     # The option of a list has no `s`.
     return {*commands, *(f"--{name.removesuffix('s') if '…' in values else name}" for name, values in settings)}

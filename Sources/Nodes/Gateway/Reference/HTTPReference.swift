@@ -49,9 +49,8 @@ package enum HTTPReference {
         """
 
     private static let sharedStatuses = """
-        A route can return 400 for an invalid request, 401 or 403 if access is denied, 404 for an unknown name, and \
-        503 if this attempt had no effect and you should retry. Several routes also share the statuses in this \
-        table, and `/openapi.json` says which ones do.
+        The [error reference](errors.md) lists the failures by their status, and `/openapi.json` says which ones each \
+        route can return. Several routes share these statuses of success:
         """
 
     /// The lines that occur more than once, in the order of their first occurrence.
@@ -160,9 +159,9 @@ extension HTTPOperation {
         FieldMeanings.ofResponses[id]?.map { "| `\($0.key)` | \($0.value) |" } ?? []
     }
 
-    /// Without the errors that every route can return.
+    /// Without the errors, which have their own page.
     fileprivate var statusRows: [String] {
-        let own = responses.byStatus.filter { $0.key != 414 && Responses.common.byStatus[$0.key] == nil }
+        let own = responses.byStatus.filter { $0.key < 400 }
         return own.sorted { $0.key < $1.key }.map {
             "| \($0.key) | \($0.value.description)\($0.value.description.hasSuffix(".") ? "" : ".") |"
         }

@@ -22,15 +22,11 @@ struct CommandHelp: Decodable {
     struct Argument: Decodable {
         var kind: String
         var shouldDisplay: Bool
-        var isOptional: Bool
         var isRepeating: Bool
         var names: [Name]?
         var preferredName: Name?
         var valueName: String?
         var abstract: String?
-        var discussion: String?
-        var defaultValue: String?
-        var allValues: [String]?
     }
 
     struct Name: Decodable {
@@ -40,17 +36,11 @@ struct CommandHelp: Decodable {
 
     var commandName: String
     var abstract: String?
-    var discussion: String?
     var arguments: [Argument]?
     var subcommands: [CommandHelp]?
 
     /// The subcommands without `help`, including those that the standard binary's `--help` leaves out.
     var visibleSubcommands: [CommandHelp] { subcommands?.filter { $0.commandName != "help" } ?? [] }
-
-    /// The arguments that `--help` lists, without those that every command has.
-    var visibleArguments: [Argument] {
-        arguments?.filter { $0.shouldDisplay && !["help", "version"].contains($0.preferredName?.name) } ?? []
-    }
 
     /// Describes the running program.
     static func root() throws -> CommandHelp { try of(HoldfastCommand.self) }

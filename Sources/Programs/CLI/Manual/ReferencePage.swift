@@ -4,7 +4,6 @@ import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
 import HoldfastProtocol
-import HoldfastTestSwitches
 
 /// The pages of `docs/reference`, each printed from the list that the program uses. `ReferenceTests` compares
 /// them with the files.
@@ -68,67 +67,23 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
                 }),
             "## Other variables",
             list(Setting.otherVariables.map { (code($0.0), $0.1) }),
-            "## Switches for tests",
-            """
-            `crash-test` and Holdfast's own tests set these environment variables. Never set them on a node with \
-            real data. A node logs a warning at startup if one is set, and `doctor` reports it. An empty value or \
-            `0` turns a switch off.
-            """,
-            list(TestSwitch.allCases.map { (code($0.rawValue), "This switch \($0.effect).") }),
         ]
     }
 
     private static func ofCommands(_ root: CommandHelp) -> [String] {
-        let settings = Set(Setting.all.map(\.option))
-        var common: [String: CommandHelp.Argument] = [:]
-        // For each line about an argument, the first command that has it.
-        var described: [String: String] = [:]
-        func paragraphs(_ command: CommandHelp, _ path: String, level: String) -> [String] {
-            let own = command.visibleArguments.filter { argument in
-                guard let name = argument.preferredName?.name else { return true }
-                if commonOptions.contains(name) { common[name] = argument }
-                return !commonOptions.contains(name) && !(path.hasPrefix("node") && settings.contains(name))
-            }
-            let needed = own.filter { $0.preferredName == nil || !$0.isOptional }
-                .map { $0.isOptional ? "[\($0.usage)]" : $0.usage }
-            let usage = needed.isEmpty ? "" : " Usage: " + code(([path] + needed).joined(separator: " "))
-            let new = own.filter { described[$0.line] == nil }
-            let repeated = own.compactMap { argument -> (command: String, option: String)? in
-                guard let first = described[argument.line], let name = argument.preferredName?.name else { return nil }
-                return (first, code("--" + name))
-            }
-            let references = Dictionary(grouping: repeated, by: \.command).sorted { $0.key < $1.key }.map {
-                let options = $0.value.map(\.option).joined(separator: ", ")
-                return "- \(options): See \(link(code($0.key), toHeading: $0.key))."
-            }
-            for argument in new { described[argument.line] = path }
-            // Examples and tables are laid out for a terminal. The rest of the discussion is left to --help.
-            let examples = (command.discussion ?? "").components(separatedBy: "\n\n")
-                .filter { $0.contains("\n") || $0.hasPrefix(" ") }.map { "```text\n\($0)\n```" }
-            let parts = [
-                "\(level) \(code(path))", (command.abstract ?? "") + usage,
-                (new.map(\.line) + references).joined(separator: "\n"),
-            ]
-            let below = command.visibleSubcommands.flatMap { paragraphs($0, path + " " + $0.commandName, level: "###") }
-            return parts.filter { !$0.isEmpty } + examples + below
-        }
-        let commands = root.visibleSubcommands.flatMap { paragraphs($0, $0.commandName, level: "##") }
-        return [
-            "# Commands",
+        let introduction = """
+            `\(root.commandName) COMMAND --help` explains a command's options, output, effects and risks. `node` \
+            takes [each setting](settings.md) as an option. Every command except `manual` takes `--json`, and all \
+            have the same [exit codes](errors.md#exit-codes).
             """
-            This page lists every command of `\(root.commandName)`, and describes each option under the first \
-            command that takes it. **`\(root.commandName) COMMAND --help` also explains a command's output, \
-            effects and risks.** `node` and `node repair` take [each setting](settings.md) as an option. The [exit \
-            codes](errors.md#exit-codes) are the same for all commands.
-            """,
-            "## Common options",
-            "Every command except `manual` takes `--json`. Commands that connect to a cluster take all of these options:",
-            commonOptions.compactMap { common[$0]?.line }.joined(separator: "\n"),
-        ] + commands
+        let commands = root.visibleSubcommands.map { command in
+            let names = command.visibleSubcommands.map { code($0.commandName) }.joined(separator: ", ")
+            return (
+                code(command.commandName), (command.abstract ?? "") + (names.isEmpty ? "" : " Subcommands: \(names).")
+            )
+        }
+        return ["# Commands", introduction, list(commands)]
     }
-
-    /// Options that are listed once for all commands.
-    private static let commonOptions = ["connect", "timeout", "tls-ca", "tls-certificate", "tls-key", "json"]
 
     private static var ofErrors: [String] {
         let introduction = """
@@ -193,26 +148,6 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             }
         }
         return parts
-    }
-}
-
-extension CommandHelp.Argument {
-    /// `--limit <n>`
-    fileprivate var usage: String {
-        let option = preferredName.map { ["--" + $0.name] } ?? []
-        return (option + (kind == "flag" ? [] : ["<\(valueName ?? "")>"])).joined(separator: " ")
-    }
-
-    /// The argument's item in a list.
-    fileprivate var line: String {
-        var sentences = [abstract, discussion].compactMap { $0?.replacing("\n", with: " ") }
-        if kind != "flag" {
-            if let allValues, !allValues.isEmpty {
-                sentences.append("Values: `\(allValues.joined(separator: "`, `"))`.")
-            }
-            if let defaultValue, !defaultValue.isEmpty { sentences.append("Default: `\(defaultValue)`.") }
-        }
-        return "- `\(usage)`: " + sentences.filter { !$0.isEmpty }.joined(separator: " ")
     }
 }
 
