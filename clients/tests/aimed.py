@@ -13,7 +13,7 @@ from typing import Any
 
 from shell import Shell
 
-# The file and the command for each language of a block.
+# The file and the command for each language. The shell's test is a block of the guide, and the others are examples.
 TESTS = {
     "sh": ("aimed.sh", "sh aimed.sh"),
     "js": ("aimed.test.mjs", "node --test aimed.test.mjs"),
@@ -32,9 +32,12 @@ def service(page: str, has_key: bool) -> str:
     return corrected if has_key else wrong
 
 
-def run(page: str, program: str, language: str, has_key: bool) -> None:
+def run(page: str, examples: Path, program: str, language: str, has_key: bool) -> None:
     name, command = TESTS[language]
-    [test] = (block for block in blocks(page, language) if "HOLDFAST_CONTROL" in block)
+    if language == "sh":
+        [test] = (block for block in blocks(page, language) if "HOLDFAST_CONTROL" in block)
+    else:
+        test = (examples / "recovery" / name).read_text()
     [line] = (block for block in blocks(page, "sh") if "--faults manual" in block)
     assert f"--test '{command}'" in page
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -56,7 +59,7 @@ if __name__ == "__main__":
         seconds = []
         for _ in range(int(runs[0]) if runs else 1):
             start = time.monotonic()
-            run(Path(guide).read_text(), program, language, has_key)
+            run(Path(guide).read_text(), Path(guide).parents[1] / "examples", program, language, has_key)
             seconds.append(time.monotonic() - start)
         result = "passed with" if has_key else "failed without"
         print(f"{language}: {len(seconds)} {result} the key, in {min(seconds):.1f} to {max(seconds):.1f} s", flush=True)

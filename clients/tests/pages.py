@@ -1,6 +1,7 @@
 """Follows a page of the manual: saves its files, runs its shell blocks, and expects what follows each arrow.
 
-As a script, it follows the named page in the current directory, including its first block, which installs the packages.
+As a script, it follows the named page's part for Python in the current directory, including its first block, which
+installs the packages.
 """
 
 import os
@@ -14,6 +15,8 @@ from pathlib import Path
 
 from shell import UNTIL_IT_ENDS
 
+NODE_HEADING = "\n## In Node.js\n"
+
 
 def on_free_ports(text: str) -> str:
     with ExitStack() as sockets:
@@ -24,8 +27,13 @@ def on_free_ports(text: str) -> str:
     return re.sub("|".join(free), lambda port: free[port[0]], text)
 
 
-def follow(file: Path, directory: Path, environment: Mapping[str, str], *, installs: bool) -> None:
-    port, page = on_free_ports("8000\n" + file.read_text()).split("\n", 1)
+def follow(page: str, examples: Path, directory: Path, environment: Mapping[str, str], *, installs: bool) -> None:
+    linked = [examples / path for path in re.findall(r"\]\(\.\./examples/(\S+?)\)", page)]
+    # One replacement for all texts gives them the same ports.
+    texts = ["8000", page, *(file.read_text() for file in linked)]
+    port, page, *programs = on_free_ports("\0".join(texts)).split("\0")
+    for file, program in zip(linked, programs, strict=True):
+        (directory / file.name).write_text(program)
     for name, code in re.findall(r"Save this as `(\S+)`:\n\n```\w+\n(.*?)```", page, re.DOTALL):
         (directory / name).write_text(code)
     steps = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
@@ -42,4 +50,6 @@ def follow(file: Path, directory: Path, environment: Mapping[str, str], *, insta
 
 
 if __name__ == "__main__":
-    follow(Path(sys.argv[1]), Path.cwd(), os.environ, installs=True)
+    path = Path(sys.argv[1])
+    python_part = path.read_text().partition(NODE_HEADING)[0]
+    follow(python_part, path.parents[1] / "examples", Path.cwd(), os.environ, installs=True)

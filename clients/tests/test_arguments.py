@@ -61,7 +61,7 @@ def test_python_increments_within_limits_and_says_when_they_reset(url: str) -> N
 
 
 def test_the_recipe_tells_a_caller_its_quota_and_when_to_retry(url: str) -> None:
-    page = (Path(__file__).parents[1] / "counter-recipes.md").read_text()
+    page = (Path(__file__).parents[1] / "counters.md").read_text()
     recipe: dict[str, Any] = {"Client": Client, "Refused": Refused}
     exec(page.partition("```python")[2].partition("```")[0].replace("=60", "=600"), recipe)
     with Client(url) as client:

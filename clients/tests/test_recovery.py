@@ -18,7 +18,8 @@ import pytest
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
-CALLS, CHECK, CRASH_TEST, *_ = aimed.blocks(PAGE, "sh")
+EXAMPLES = Path(__file__).parents[1] / "examples"
+*_, CALLS, CHECK, CRASH_TEST = aimed.blocks(PAGE, "sh")
 ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
 ONE_NODE = "holdfast crash-test --nodes 1 --setting shards=1 --pace 10 --seed 1"
 CONTROL = 'c() { curl -sS -X POST "$HOLDFAST_CONTROL/$1"; }'
@@ -116,7 +117,7 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
 @pytest.mark.parametrize("language", ["sh", "js"])
 @pytest.mark.parametrize("has_key", [False, True])
 def test_the_aimed_test_of_the_guide_needs_the_key(shell: Shell, language: str, has_key: bool) -> None:
-    aimed.run(PAGE, str(shell.folder / "holdfast"), language, has_key)
+    aimed.run(PAGE, EXAMPLES, str(shell.folder / "holdfast"), language, has_key)
 
 
 @pytest.mark.parametrize(
