@@ -3,7 +3,6 @@
 import contextlib
 import http.client
 import os
-import re
 import socket
 import subprocess
 import sys
@@ -18,8 +17,10 @@ from holdfast import Client
 from shell import Shell
 
 HOSTS = Path(__file__).with_name("hosts")
-PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
-STREAM, FLASK_STREAM, DJANGO_STREAM = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+EXAMPLES = Path(__file__).parents[1] / "examples"
+STREAM = (EXAMPLES / "fastapi_stream.py").read_text()
+FLASK_STREAM = (EXAMPLES / "flask_stream.py").read_text()
+DJANGO_STREAM = (EXAMPLES / "django_stream.py").read_text()
 # Shows connections and sessions that nobody has closed.
 PYTHON = [sys.executable, "-W", "always::ResourceWarning"]
 WORDS = 5

@@ -19,9 +19,9 @@ from holdfast.testing import LocalNode
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
-[ALERT] = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
-[MOVE] = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
+EXAMPLES = Path(__file__).parents[1] / "examples"
+ALERT = (EXAMPLES / "quota_alert.py").read_text()
+MOVE = (EXAMPLES / "move_ledgers_to_tags.py").read_text()
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
 
 
@@ -167,6 +167,18 @@ def test_the_move_to_tags_can_be_repeated(holdfast_node: LocalNode) -> None:
         balances = {each["id"]: client.ledger(each["id"]).balance()["balance"] for each in client.ledger.entities()}
     assert balances.pop("a:other") == 1
     assert balances == {"credit:a": 0, "credit:@a": -7, "quota:a:2026-12": 0, "quota:@a:2026-12": 5}
+
+
+def test_credits_expire_after_their_last_day_unless_they_are_held(url: str) -> None:
+    with Client(url) as client:
+        sale, credit = client.ledger("invoice:@beta:2027-11-30:1"), client.ledger("credit:@beta")
+        client.atomic((sale.prepare.add({"by": 1000}), credit.prepare.add({"by": 1000})), key="invoice-1")
+        credit.reserve({"hold": "call-4", "by": -100})
+        for today, expected in [("2027-11-30", (1000, 100, 900)), ("2027-12-01", (100, 100, 0))]:
+            job = [sys.executable, str(EXAMPLES / "expire_credits.py"), "beta", today]
+            subprocess.check_call(job, env=os.environ | {"HOLDFAST_URLS": url})
+            after = credit.balance()
+            assert (after["balance"], after["held"], after["available"]) == expected
 
 
 def test_the_alert_comes_once(url: str) -> None:
