@@ -111,7 +111,7 @@ extension Failure {
             .kindNotTagged,
             "the kind “\(kind)” was created without tags, which atomic requests need; nothing happened. Restore a "
                 + "backup with `journal restore --tagged-kinds \(kind)`, "
-                + "as the manual's page “Older clusters” shows")
+                + "as the changelog explains under “Add tags”")
     }
 
     /// The same failure, with the entity of an atomic request that caused it.

@@ -52,5 +52,5 @@ extension OperationFailure {
     }
 
     static let loadBalancesAdvice =
-        "Keep this backup, and load the balances into a new cluster, as the manual's page “Older clusters” shows."
+        "Keep this backup, and load the balances into a new cluster, as the changelog explains under “Move balances”."
 }

@@ -48,7 +48,7 @@ struct TagChecks {
             .ok(
                 .kinds, "“\(questions.kind)” has no tags, but stores IDs that look tagged, such as “\(id)”",
                 "Atomic requests fail for this kind. If you need them, restore a backup with `journal restore "
-                    + "--tagged-kinds \(questions.kind)`, as the manual's page “Older clusters” shows.")
+                    + "--tagged-kinds \(questions.kind)`, as the changelog explains under “Add tags”.")
         }
     }
 
