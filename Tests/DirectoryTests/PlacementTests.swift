@@ -195,7 +195,7 @@ struct PlacementTests {
             try zoned.join(Array("cab")[count % 3])
             #expect(copies <= 2_200 / count + 3, "\(count) nodes")
             #expect(max(plain.risk, zoned.risk) <= Double(2 * (count + 5)) / Double(count * (count - 1)))
-            guard count <= 10 || [12, 15, 20, 30, 50, 75, 100].contains(count) else { continue }
+            guard [5, 6, 9, 30, 100].contains(count) else { continue }
             table += String(
                 format: "| %d | %.1f%% | %.1f%% | %d |\n", count, 100 * plain.risk, 100 * zoned.risk, copies)
         }

@@ -147,8 +147,19 @@ struct ReadmeScript: CustomTestStringConvertible {
         }
     }()
 
-    /// The scripts of all documents.
-    static let everywhere = pages.flatMap { page in
+    /// The scripts that the pages for operators link.
+    private static let drills: [ReadmeScript] = {
+        let folder = "docs/examples/drills/"
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: root + "/" + folder)) ?? []
+        return names.sorted().map { name in
+            ReadmeScript(page: folder + name, heading: name, lines: text(folder + name).components(separatedBy: "\n"))
+        }
+    }()
+
+    /// The scripts of all documents, and the drills.
+    static let everywhere: [ReadmeScript] = blocks + drills
+
+    private static let blocks: [ReadmeScript] = pages.flatMap { page in
         all(in: text(page)).map { script in
             var script = script
             script.page = page

@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 
 extension EndToEnd {
-    /// `docs/operate/recover.md`, with the checks that its script cannot make.
+    /// `docs/examples/drills/lose-a-majority.sh`, with the checks that the script cannot make.
     @Suite struct Recoveries {
         /// `InterruptionTests` checks how soon a lost owner is replaced.
         @Test func `losing one zone fails no command, and losing two costs what the recovery reports`() async throws {

@@ -99,10 +99,13 @@ start_balanced_cluster() {
     holdfast cluster wait 3 --settled
 }
 
-# documented LANGUAGE: the page's block, with this test's addresses and folder.
+# documented sh|haproxy|nginx: the page's commands or a proxy's configuration, with this test's addresses and folder.
 documented() {
-    (cd "$root" && sed -n "/^\`\`\`$1/,/^\`\`\`\$/{/^\`\`\`/!p}" docs/operate/proxies.md) |
-        sed "s/10\.0\.0\./127.0.0./; s/:7480/:$http/; s/:443/:$front/; s,/etc/holdfast,$PWD,"
+    case $1 in
+    sh) "$root/tools/system/deploy/steps" proxies Certificates ;;
+    haproxy) cat "$root/docs/examples/haproxy.cfg" ;;
+    nginx) cat "$root/docs/examples/nginx.conf" ;;
+    esac | sed "s/10\.0\.0\./127.0.0./; s/:7480/:$http/; s/:443/:$front/; s,/etc/holdfast,$PWD,"
 }
 
 # Restarts each node twice while callers send through the proxy. They send no keys, and never try again.
