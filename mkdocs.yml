@@ -25,38 +25,6 @@ plugins:
         |\\b(?:[Hh]ow|[Ww]hat|[Ww]hich|[Ww]hy|[Cc]an|[Ss]hould|[Dd]o|[Dd]oes|[Ww]ill|[Ii]s|[Aa]re\
         |[Hh]oldfast|[Aa]n?|[Tt]he|[Ii]|[Mm]y|to|of)\\b\
         |(?<=[a-z]{3})(?<!s)s\\b|(?<=\\w{4})(?:ing|ed|es|e)\\b"
-  - redirects:
-      # Pages and sections that have moved.
-      redirect_maps:
-        docs/operate/archive-drill.md: docs/operate/archive.md#practise-a-restore
-        docs/operate/cluster-log.md: docs/operate/monitor.md#the-audit-log
-        docs/reference/systems.md: docs/reference/limits.md#tested-systems
-        README.md#add-it-to-your-package: docs/start/two-node-cluster.md#create-a-package
-        docs/concepts/faq.md#choosing-holdfast: docs/start/when-not-to-use.md
-        docs/guides/counters.md#importing-from-redis: docs/guides/counter-recipes.md#importing-from-redis
-        docs/guides/counters.md#limit-the-rate-by-address: docs/guides/counter-recipes.md#limit-the-rate-by-address
-        docs/guides/counters.md#metering-and-a-monthly-bill: docs/guides/counter-recipes.md#a-monthly-bill
-        docs/guides/timers-and-messages.md#bounds: docs/guides/timers-and-messages.md#when-something-is-stuck
-        docs/operate/deploy.md#behind-a-load-balancer: docs/operate/proxies.md
-        docs/operate/deploy.md#proxies-and-connections: docs/operate/proxies.md
-        docs/operate/monitor.md#test-the-prometheus-alerts: docs/operate/monitor.md#alerts
-        docs/operate/size-a-cluster.md#production-checklist: docs/operate/deploy.md#production-checklist
-        docs/reference/compatibility.md: CHANGELOG.md
-        docs/reference/known-limits.md#archives: docs/operate/archive.md
-        docs/reference/known-limits.md#conditions: docs/guides/lists-and-feeds.md#conditions
-        docs/reference/known-limits.md#loads: docs/reference/loader.md
-        docs/reference/known-limits.md#crash-tests: docs/guides/test-recovery.md#what-a-test-can-miss
-        docs/guides/ledgers.md#a-service-in-python: docs/guides/ledgers.md#reserve-with-a-client
-        docs/reference/journal-format.md#the-files-status: docs/reference/sql-views.md#the-files-status
-        docs/reference/journal-format.md#one-entitys-events: docs/reference/sql-views.md#one-entitys-events
-        docs/reference/journal-format.md#a-current-value: docs/reference/sql-views.md#a-current-value
-        docs/reference/journal-format.md#a-ledgers-events: docs/reference/sql-views.md#a-ledgers-events
-        docs/README.md#start: docs/README.md#use-and-operate-holdfast
-        docs/README.md#understand: docs/README.md#use-and-operate-holdfast
-        docs/README.md#build: docs/README.md#use-and-operate-holdfast
-        docs/README.md#operate: docs/README.md#use-and-operate-holdfast
-        docs/reference/known-issues.md#clocks: docs/reference/known-limits.md#operating
-        docs/operate/monitor.md#background-work-and-disk-space: docs/operate/monitor.md#background-work
 
 markdown_extensions:
   - pymdownx.highlight
@@ -83,11 +51,9 @@ nav:
           - docs/guides/charge-a-customer.md
           - docs/guides/ledgers.md
           - docs/guides/paid-streams.md
-          - docs/guides/expiring-credits.md
       - Tutorials:
           - docs/start/first-cluster.md
-          - docs/start/python-service.md
-          - docs/start/node-service.md
+          - docs/start/first-service.md
           - docs/start/go-and-java.md
       - Understand:
           - docs/concepts/model.md
@@ -97,7 +63,6 @@ nav:
       - Work with data:
           - docs/guides/typed-clients.md
           - docs/guides/atomic-commands.md
-          - docs/guides/older-clusters.md
           - docs/guides/lists-and-feeds.md
           - docs/guides/load-a-file.md
           - docs/guides/forget-an-entity.md
