@@ -16,16 +16,20 @@ package struct Sharding: Hashable, Sendable {
 
     /// The first of an id's colon-separated parts that begins with `@`, such as `@acme` in `quota:@acme:2026-12`.
     package static func tag(of entity: [UInt8]) -> ArraySlice<UInt8>? {
-        entity.withUnsafeBytes { tag(in: $0)?.indices }.map { entity[$0] }
+        entity.withUnsafeBytes { rangeOfTag(in: $0) }.map { entity[$0] }
     }
 
     /// The same for an ID in borrowed memory.
     package static func tag(in entity: UnsafeRawBufferPointer) -> Slice<UnsafeRawBufferPointer>? {
+        rangeOfTag(in: entity).map { entity[$0] }
+    }
+
+    private static func rangeOfTag(in entity: UnsafeRawBufferPointer) -> Range<Int>? {
         var start = 0
         while start < entity.count {
             var end = start
             while end < entity.count, entity[end] != UInt8(ascii: ":") { end += 1 }
-            if entity[start] == UInt8(ascii: "@") { return entity[start..<end] }
+            if entity[start] == UInt8(ascii: "@") { return start..<end }
             start = end + 1
         }
         return nil

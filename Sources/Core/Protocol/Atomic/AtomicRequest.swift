@@ -193,6 +193,3 @@ extension Request {
         return (try? AtomicRequest(self))?.parts.map(\.entity) ?? []
     }
 }
-
-extension RequestFailure {
-}

@@ -208,6 +208,9 @@ struct WorkTable: Sendable {
     /// A program has few, so they are searched one by one.
     private(set) var queues: [QueuedItems] = []
     private var timersByName = SortedMap<NameKey, Void>()
+    /// A Bloom filter of the names that timers have had. Each command of a ledger looks for the timer of its window,
+    /// and this spares it the search in a shard that has only the timers of holds.
+    private var timerNames: UInt64 = 0
     private var byEntity = SortedMap<EntityKey, Void>()
     /// The key of the hashes in `byEntity`: that of the shard's erasures, which know only the hash.
     private var pepper: UniqueID
@@ -285,7 +288,11 @@ struct WorkTable: Sendable {
     subscript(id: UInt64) -> WorkItem? { outbox[id] ?? timers[id] }
     subscript(queue: WorkQueue) -> QueuedItems? { queues.first { $0.queue == queue } }
 
-    func timer(_ key: TimerKey) -> WorkItem? { firstTimer(hashedLike: key) { $0 == key } }
+    func timer(_ key: TimerKey) -> WorkItem? {
+        timerNames & Self.filterBit(of: key.name) == 0 ? nil : firstTimer(hashedLike: key) { $0 == key }
+    }
+
+    private static func filterBit(of name: String) -> UInt64 { 1 << ((name.utf8.first ?? 0) % 64) }
 
     @inline(__always)
     private func firstTimer(hashedLike key: TimerKey, where isWanted: (TimerKey) -> Bool) -> WorkItem? {
@@ -498,7 +505,9 @@ struct WorkTable: Sendable {
         byEntity[Self.entityKey(of: item, pepper)] = ()
         switch item.order {
         case .tell(let message): queues[queue].channels[MessageChannel(of: message).slot].append(item.id)
-        case .timer(let order): timersByName[nameKey(of: item, order)] = ()
+        case .timer(let order):
+            timersByName[nameKey(of: item, order)] = ()
+            timerNames |= Self.filterBit(of: order.name)
         default: break
         }
     }
