@@ -10,9 +10,14 @@ package enum Printable {
 
     /// - Parameter escape: gets a control character's code in hexadecimal.
     package static func escaping(_ text: String, keepsLines: Bool = false, with escape: (String) -> String) -> String {
-        guard text.unicodeScalars.contains(where: { isControl($0, keepsLines) }) else { return text }
+        guard hasControls(text, keepsLines: keepsLines) else { return text }
         return text.unicodeScalars.map { isControl($0, keepsLines) ? escape(String($0.value, radix: 16)) : String($0) }
             .joined()
+    }
+
+    package static func hasControls(_ text: String, keepsLines: Bool = false) -> Bool {
+        // Most text is printable ASCII, which needs no decoding.
+        text.utf8.contains { $0 < 0x20 || $0 >= 0x7F } && text.unicodeScalars.contains { isControl($0, keepsLines) }
     }
 
     package static func isControl(_ scalar: Unicode.Scalar, _ keepsLines: Bool = false) -> Bool {

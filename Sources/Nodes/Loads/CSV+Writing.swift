@@ -30,7 +30,7 @@ extension CSV {
         case .plain(let text):
             // Gnumeric would take the minus in `"a",-3` for a delimiter. In quotes it is still a number.
             let needsQuotes =
-                text.utf8.first == UInt8(ascii: "-") || text.utf8.contains { dialects.contains(CSV(delimiter: $0)) }
+                text.utf8.first == UInt8(ascii: "-") || dialects.contains { text.utf8.contains($0.delimiter) }
             if needsQuotes { append(quoted: text, to: &row) } else { row += text.utf8 }
         // Always in quotes, as the spreadsheet may also split at other delimiters.
         case .text(let text): append(quoted: staysText(text) ? text : TextFormula.of(text), to: &row)
@@ -50,8 +50,8 @@ extension CSV {
     /// character.
     private static func staysText(_ text: String) -> Bool {
         let scalars = text.unicodeScalars
-        guard !scalars.contains(where: { Printable.isControl($0) }), scalars.last?.properties.isWhitespace == false
-        else { return false }
+        guard !Printable.hasControls(text), let last = scalars.last else { return false }
+        guard last.isASCII ? last != " " : !last.properties.isWhitespace else { return false }
         let word = String(scalars.prefix(while: isLetter)).lowercased()
         guard !word.isEmpty else { return scalars.first == "{" || scalars.first == "[" }
         let isDate = dateWords.contains(word) && text.contains(where: \.isNumber)
