@@ -76,8 +76,8 @@ def _callers(run: Run, addresses: dict[str, str]) -> Iterator[list[Caller]]:
         *[(runtime, name, [*python, mode], system)
           for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
           for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]],
-        *[(runtime, name, node, system)
-          for runtime in ("Node.js, one caller", "Node.js") for name, system in [(OURS, "holdfast"), ("pg", "postgres")]]]
+        *[(runtime, name, node, system) for runtime in ("Node.js, one caller", "Node.js")
+          for name, system in [(OURS, "holdfast"), ("pg", "postgres")]]]
     with contextlib.ExitStack() as stack:
         callers = []
         for runtime, name, command, system in cases:
