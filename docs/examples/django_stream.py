@@ -7,7 +7,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 
-from django.http import HttpRequest, HttpResponse, HttpResponseBase, StreamingHttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseBase, StreamingHttpResponse  # type: ignore[import-untyped]
 from holdfast import AsyncClient, LedgerEstimate, Refused
 
 client = AsyncClient(os.environ["HOLDFAST_URLS"])

@@ -11,7 +11,7 @@ from typing import Annotated
 
 from fastapi import Depends, FastAPI, HTTPException
 from fastapi.responses import StreamingResponse
-from holdfast import AsyncClient, LedgerEstimate, LedgerReservation, Refused
+from holdfast import AsyncClient, AsyncLedgerReservation, LedgerEstimate, Refused
 
 client = AsyncClient(os.environ["HOLDFAST_URLS"])
 
@@ -25,7 +25,7 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
 app = FastAPI(lifespan=lifespan)
 
 
-async def paid(org: str, call: str) -> AsyncIterator[LedgerReservation]:
+async def paid(org: str, call: str) -> AsyncIterator[AsyncLedgerReservation]:
     try:
         estimates: dict[str, LedgerEstimate] = {f"credit:@{org}": {"by": -100, "min": 0}}
         hold = await client.open_reservation(estimates, note=call, release_in=10)
@@ -39,7 +39,9 @@ async def paid(org: str, call: str) -> AsyncIterator[LedgerReservation]:
 
 
 @app.post("/chat/{org}")
-async def chat(prompt: str, hold: Annotated[LedgerReservation, Depends(paid, scope="request")]) -> StreamingResponse:
+async def chat(
+    prompt: str, hold: Annotated[AsyncLedgerReservation, Depends(paid, scope="request")]
+) -> StreamingResponse:
     async def words() -> AsyncIterator[str]:
         for count, word in enumerate(prompt.split(), 1):
             await asyncio.sleep(0.01)  # Stands in for the model.
