@@ -51,5 +51,30 @@ extension EndToEnd {
                 try await expect("counter get a1 --at 1d", "was erased", exit: 65)
             }
         }
+
+        @Test func `a ledger's earlier balance equals that of its replayed state`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne()
+                func output(_ command: String) async throws -> JSONValue {
+                    let result = try await stage.run(command.split(separator: " ").map(String.init), at: node)
+                    try #require(result.exit == .code(0), "\(command): \(result)")
+                    return try JSONValue.parse(Array(result.output.utf8))
+                }
+                let steps: [(command: String, balance: Int64)] = [
+                    ("add a 100", 100), ("reserve a one --by -30", 100), ("reserve a two --by -20", 100),
+                    ("settle a one --by -7", 93), ("release a two", 93), ("add a 1", 94),
+                ]
+                for step in steps { _ = try await output("ledger \(step.command) --json") }
+                for (revision, step) in steps.enumerated() {
+                    let event = try await output("events list ledger a --after \(revision) --limit 1 --json")
+                    let time = try #require(event["recordedAt"]?.string)
+                    let searched = try await output("ledger get a --at \(time) --json")
+                    let replayed = try await output("entity get ledger a --at \(time) --json")
+                    #expect(searched["value"] == .integer(step.balance), "\(step.command)")
+                    #expect(searched["value"] == replayed["state"]?["balance"], "\(step.command)")
+                    #expect(searched["revision"] == replayed["revision"], "\(step.command)")
+                }
+            }
+        }
     }
 }
