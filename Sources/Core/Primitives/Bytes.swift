@@ -250,5 +250,8 @@ public enum Base64URL {
 
 extension String {
     /// Entity ids are compared this way. `==` also accepts other code points for the same characters.
-    package func hasSameBytes(as other: String) -> Bool { self == other && utf8.elementsEqual(other.utf8) }
+    package func hasSameBytes(as other: String) -> Bool {
+        var (left, right) = (self, other)
+        return left.withUTF8 { bytes in right.withUTF8 { bytes.count == $0.count && bytes.elementsEqual($0) } }
+    }
 }

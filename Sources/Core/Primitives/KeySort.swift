@@ -6,7 +6,10 @@ package enum KeySort: String, CaseIterable, Sendable {
     case generated
 
     @inline(__always)
-    package init(of key: [UInt8]) { self = key.starts(with: GeneratedKey.mark.utf8) ? .generated : .chosen }
+    package init(of key: [UInt8]) {
+        var mark = GeneratedKey.mark
+        self = mark.withUTF8 { key.starts(with: $0) } ? .generated : .chosen
+    }
 }
 
 /// One value for each sort of key.

@@ -40,7 +40,7 @@ extension ShardMachine {
     @inline(never)
     mutating func nextExpiry(of entity: [UInt8]) -> (key: TimerKey, due: Moment)? {
         var first: (key: TimerKey, due: Moment)?
-        for name in runtime.timersBeforeCommands {
+        for name in runtime.timersBeforeCommands where work.mayHaveTimer(named: name) {
             let key = TimerKey(entity: String(decoding: entity, as: UTF8.self), name: name)
             if let due = nextRun(of: key), first.map({ due < $0.due }) ?? true { first = (key, due) }
         }

@@ -321,7 +321,10 @@ extension ShardMachine {
             case .done, .park: noteCompletion(by: action)
             case .erase(let erasure):
                 proposedErasures[entity] = (erasure, ErasureEntry(index: index, term: term, revision: erasure.revision))
-            default: if let key = TimerKey(action, of: entity) { changingTimers[key, default: 0] += 1 }
+            default:
+                guard let key = TimerKey(action, of: entity) else { continue }
+                changingTimers[key, default: 0] += 1
+                work.expectTimer(named: key.name)
             }
         }
     }

@@ -208,8 +208,8 @@ struct WorkTable: Sendable {
     /// A program has few, so they are searched one by one.
     private(set) var queues: [QueuedItems] = []
     private var timersByName = SortedMap<NameKey, Void>()
-    /// A Bloom filter of the names that timers have had. Each command of a ledger looks for the timer of its window,
-    /// and this spares it the search in a shard that has only the timers of holds.
+    /// A Bloom filter of the names that timers have had, even in proposals. Each command of a ledger looks for the
+    /// timer of its window, and this spares it the search in a shard that has only the timers of holds.
     private var timerNames: UInt64 = 0
     private var byEntity = SortedMap<EntityKey, Void>()
     /// The key of the hashes in `byEntity`: that of the shard's erasures, which know only the hash.
@@ -288,9 +288,12 @@ struct WorkTable: Sendable {
     subscript(id: UInt64) -> WorkItem? { outbox[id] ?? timers[id] }
     subscript(queue: WorkQueue) -> QueuedItems? { queues.first { $0.queue == queue } }
 
-    func timer(_ key: TimerKey) -> WorkItem? {
-        timerNames & Self.filterBit(of: key.name) == 0 ? nil : firstTimer(hashedLike: key) { $0 == key }
-    }
+    func timer(_ key: TimerKey) -> WorkItem? { firstTimer(hashedLike: key) { $0 == key } }
+
+    @inline(__always)
+    func mayHaveTimer(named name: String) -> Bool { timerNames & Self.filterBit(of: name) != 0 }
+
+    mutating func expectTimer(named name: String) { timerNames |= Self.filterBit(of: name) }
 
     private static func filterBit(of name: String) -> UInt64 { 1 << ((name.utf8.first ?? 0) % 64) }
 
@@ -507,7 +510,7 @@ struct WorkTable: Sendable {
         case .tell(let message): queues[queue].channels[MessageChannel(of: message).slot].append(item.id)
         case .timer(let order):
             timersByName[nameKey(of: item, order)] = ()
-            timerNames |= Self.filterBit(of: order.name)
+            expectTimer(named: order.name)
         default: break
         }
     }
