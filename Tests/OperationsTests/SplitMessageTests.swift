@@ -328,8 +328,8 @@ import Testing
         await node.stop()
     }
 
-    @Test func `an erasure is refused for a message that does not arrive, and names a shard that is silent`()
-        async throws
+    @Test(arguments: [false, true])
+    func `an erasure is refused for a message that does not arrive, and for a silent shard`(isSilent: Bool) async throws
     {
         let (node, _) = try await start("one")
         try await wait("owners") { try await !node.clusterMap(timeout: hangLimit).owners.contains(0) }
@@ -337,14 +337,15 @@ import Testing
             number: 1, entity: "credit", type: "message", toKind: Ledger.kind, toEntity: till, payload: "{}", since: 0,
             attempts: 1)
         let questions = try await KindQuestions(Ledger.kind) { request in
-            guard case .shard(let question) = request, case .read(.work) = question.content else {
+            guard case .shard(let question) = request, case .read(.work) = question.content, question.shard == 0 else {
                 return await node.perform(request, timeout: hangLimit)
             }
-            return question.shard == 0 ? .json([stuck]) : .document([])
+            return isSilent ? .document([]) : .json([stuck])
         }
-        #expect(try await questions.awaitMessages(to: "other").note?.hasPrefix("ledger/1") == true)
         let failure = await #expect(throws: Failure.self) { try await questions.awaitMessages(to: till) }
-        #expect(failure?.code == .overloaded)
+        #expect(failure?.code == (isSilent ? .unavailable : .overloaded))
+        let other = try? await questions.awaitMessages(to: "other")
+        #expect((other == nil) == isSilent)
         await node.stop()
     }
 }

@@ -9,8 +9,8 @@ internal import HoldfastProtocol
 package struct IncomingMessages: Sendable {
     /// The number of those that do not arrive, by their receivers' ids.
     fileprivate var stuck: [[UInt8]: Int] = [:]
-    /// The shards that could not be asked.
-    fileprivate var silent: [ShardID] = []
+    /// The kinds that no member runs. They send nothing for now, and must not prevent every erasure.
+    fileprivate var unserved: [String] = []
 
     /// They are stuck if none has arrived for so long, which is several failovers.
     fileprivate static let patience = Duration.seconds(5)
@@ -21,11 +21,11 @@ package struct IncomingMessages: Sendable {
     /// A bulk erasure looks for hashes, which take far less memory than its ids. A collision only makes it wait.
     static func hash(of entity: String) -> UInt64 { Checksum.xxh64(Array(entity.utf8), seed: 0) }
 
-    /// What an erasure cannot promise; nil if all shards have answered.
+    /// What an erasure cannot promise; nil if all kinds were asked.
     package var note: String? {
-        guard !silent.isEmpty else { return nil }
-        return "\(Problem.list(silent.map(\.description))) could not be asked for messages on their way; "
-            + "one that arrives later creates its receiver again"
+        guard !unserved.isEmpty else { return nil }
+        return "no node runs \(Problem.list(unserved)); if one does again, a message that is still on its way from "
+            + "there creates its receiver again"
     }
 
     /// Why an entity is not erased; nil if nothing is on its way to it.
@@ -41,7 +41,7 @@ package struct IncomingMessages: Sendable {
 
 extension KindQuestions {
     /// Waits for the messages that are on their way to an entity now.
-    /// - Throws: `.overloaded` if they do not arrive.
+    /// - Throws: `.overloaded` if they do not arrive; `.unavailable` if a shard does not say whether it has any.
     @discardableResult
     package func awaitMessages(to entity: String) async throws(Failure) -> IncomingMessages {
         _ = try EntityID(entity)
@@ -56,18 +56,23 @@ extension KindQuestions {
     func awaitMessages(toAny entities: Set<UInt64>) async throws(Failure) -> IncomingMessages {
         let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
         var incoming = IncomingMessages()
-        var senders: [ShardID] = []
-        for kind in map.kinds where !SystemKinds.all.contains(where: { $0.kind == kind.name }) {
-            for number in 0..<kind.shards {
-                let shard = ShardID(kind: kind.name, number: number)
-                // A kind that no program runs has no owners, and must not delay every erasure.
-                let owner = map.owners.dropFirst(max(0, Int(kind.firstGroup.rawValue) - 1 + number)).first ?? 0
-                if owner == 0 { incoming.silent.append(shard) } else { senders.append(shard) }
+        var kinds = map.kinds.filter { kind in !SystemKinds.all.contains { $0.kind == kind.name } }
+        if map.owners.contains(0) {
+            let status: ClusterStatus = try await ask(.cluster(.status)).decoded()
+            incoming.unserved = kinds.map(\.name).filter { kind in
+                status.members.allSatisfy { $0.status != .up || status.isLacking(kind, on: $0.node) }
             }
+            kinds.removeAll { incoming.unserved.contains($0.name) }
         }
+        let senders = kinds.flatMap { kind in (0..<kind.shards).map { ShardID(kind: kind.name, number: $0) } }
         var open: [ShardID: [ShardWork]] = [:]
         for (shard, result) in await messages(in: senders, to: entities) {
-            if let messages = try? result.get() { open[shard] = messages } else { incoming.silent.append(shard) }
+            do throws(Failure) { open[shard] = try result.get() } catch {
+                throw Failure(
+                    .unavailable,
+                    "\(shard) did not say whether it has messages on their way, which would create an erased entity "
+                        + "again; this request erased nothing. Try again when that shard responds: \(error.message)")
+            }
         }
         var lastArrival = ContinuousClock.now
         while true {
