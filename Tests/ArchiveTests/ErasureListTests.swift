@@ -175,6 +175,13 @@ import Testing
             #expect(await failureCode { try restore(backup, fetched: list) } == "erasures-missing")
             let report = try restore(clean, fetched: list)
             #expect(report.erased == nil && report.notes?.first?.contains("are not applied") == true)
+
+            var options = RestoreOptions()
+            options.fetchedErasures = .failure(.usage("no such CA"))
+            #expect(try Backups.restore(clean, to: target, options: options).notes?.first?.hasSuffix("CA") == true)
+            list.shards = []
+            let unrelated = try await test.restore(backup, with: list, .none).report
+            #expect(unrelated.notes?.first?.contains("only other clusters' erasures") == true)
         }
     }
 

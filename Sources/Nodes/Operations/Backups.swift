@@ -185,14 +185,7 @@ public enum Backups {
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
         for lost in verified.placeholders where lost.isTrimmed { restoration.note(lost.text + ".") }
-        if case .success(let other)? = options.fetchedErasures, other.cluster != cluster.description,
-            !other.erasures.isEmpty
-        {
-            restoration.note(
-                "The erasures of cluster \(other.cluster), which runs at --connect, are not applied, because the copy "
-                    + "is from another cluster. If they concern it, save them with `cluster erasures`, and restore "
-                    + "with --erasures FILE.")
-        }
+        if let note = options.noteOnMissing(erasures, of: cluster) { restoration.note(note) }
         if !options.isPartial { try restoration.requireAllShards() }
         try restoration.addTags(to: options.taggedKinds)
         restoration.lostErasures = options.lostErasures

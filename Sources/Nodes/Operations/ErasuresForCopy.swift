@@ -69,6 +69,9 @@ package struct ErasuresForCopy: Sendable {
     /// Until when the list has the erasures of the copy's own cluster, in milliseconds since 1970.
     var completeUntil: Int64? { sections.filter { $0.cluster == cluster }.compactMap(\.completeUntil).max() }
 
+    /// Whether only other clusters are in the list, and the operator has decided on none of them.
+    var isUnrelated: Bool { applied.isEmpty && ignored.isEmpty && sections.first?.cluster != cluster }
+
     /// A section that takes effect, and that may have erasures from after `completeUntil`.
     var laterSection: ErasureList? {
         sections.first { $0.cluster == cluster ? $0.completeUntil == nil : applied.contains($0.cluster) }
@@ -143,6 +146,22 @@ extension RestoreOptions {
             return nil
         }
         return try ErasuresForCopy(list, cluster: cluster, applying: appliedErasures, ignoring: ignoredErasures)
+    }
+
+    /// Why a restore that goes on has no list of this cluster, although one was given or asked for.
+    func noteOnMissing(_ erasures: ErasuresForCopy?, of cluster: UniqueID) -> String? {
+        if let erasuresFile, erasures?.isUnrelated == true {
+            return "The list \(erasuresFile) has only other clusters' erasures, and none of cluster \(cluster), "
+                + "which this copy is from. Check that it is the right file."
+        }
+        switch fetchedErasures {
+        case .failure(let failure): return "The cluster's list of erasures could not be fetched: \(failure.message)"
+        case .success(let other) where other.cluster != cluster.description && !other.erasures.isEmpty:
+            return "The erasures of cluster \(other.cluster), which runs at --connect, are not applied, because the "
+                + "copy is from another cluster. If they concern it, save them with `cluster erasures`, and restore "
+                + "with --erasures FILE."
+        default: return nil
+        }
     }
 
     /// The failure for a copy of this cluster that records an erasure; nil if there is a list, or none is wanted.
