@@ -460,7 +460,7 @@ extension FileLoad.Options {
             for text in [edited, "id,by\ngil,10\n", "id,by\nx,1\n"] {
                 for hasGrown in [false, true] {
                     let failure = await it.failure(of: text, with: .init(hasGrown: hasGrown))
-                    #expect(failure?.code == "similar-load" && failure?.message.contains("has the name of") == true)
+                    #expect(failure?.code == "similar-load")
                 }
             }
             #expect(try await it.balance("gil") == 10)
@@ -505,6 +505,25 @@ extension FileLoad.Options {
             let again = try await it.report(lines.joined(separator: "\n"), "ledger add")
             #expect(again.repeated == 3 && again.undelivered == 1)
             #expect(again.notes.last?.hasPrefix("line 2: it took effect in an earlier run") == true)
+        }
+    }
+
+    @Test func `the refused lines of a file without quotes are loaded with the same options`() async throws {
+        try await run { (it) async throws in
+            var options = FileLoad.Options(refusedPath: it.refusedPath)
+            options.hasQuotes = false
+            #expect(try await it.load("id,by,max\na,1,5\na,9,5\n", "counter add", with: options) == [1, 0, 1])
+            options.refusedPath = nil
+            try await it.load(try it.refusedText.replacing(",9,5", with: ",2,5"), "counter add", with: options)
+            #expect(try await it.balance() == 3)
+        }
+    }
+
+    @Test func `a repeated load in another order names no line as refused`() async throws {
+        try await run { (it) async throws in
+            try await it.load("id,key,by,max\nz,k1,9,5\na,k2,1,5\n", "counter add")
+            let again = try await it.report("id,key,by,max\na,k2,1,5\nz,k1,9,5\n", "counter add")
+            #expect(again.refused == 1 && !again.notes.contains { $0.hasPrefix("line ") })
         }
     }
 
@@ -677,6 +696,19 @@ extension FileLoad.Options {
         }
     }
 
+    @Test func `fractions of seconds may vary in length, but not all change`() async throws {
+        try await run { (it) async throws in
+            try await it.rememberKeys(seconds: 86_400)
+            let options = FileLoad.Options.with { $0.keyColumns = ["at"] }
+            func export(_ fractions: String...) -> String {
+                "at,id,by\n" + fractions.map { "2026-03-01 12:00:00.\($0)+00,a,1\n" }.joined()
+            }
+            try await it.load(export("123456"), with: options)
+            #expect(try await it.load(export("123456", "12345"), with: options) == [1, 1, 0])
+            #expect(await it.failure(of: export("123"), with: options)?.code == "similar-load")
+        }
+    }
+
     @Test func `an export that was saved again or edited is refused if its keys have changed`() async throws {
         try await run { (it) async throws in
             try await it.rememberKeys(seconds: 86_400)
@@ -695,13 +727,17 @@ extension FileLoad.Options {
         }
     }
 
-    @Test func `the lines of a load are refused in another order, or with other unused values`() async throws {
+    @Test func `a changed copy of a load is refused under a new name`() async throws {
         try await run { (it) async throws in
-            try await it.load(file(1...12))
-            let otherDay = file(1...12).replacing("by\na,1\n", with: "by,day\na,1,Monday\n") + "\n"
-            for text in [file((1...12).reversed()), otherDay] {
+            try await it.load(file(1...120))
+            let otherDay = file(1...120).replacing("by\na,1\n", with: "by,day\na,1,Monday\n") + "\n"
+            for text in [file((1...120).reversed()), file(1...110), file(Array(1...119) + [7]), otherDay] {
                 #expect(await it.failure(of: text)?.code == "similar-load")
             }
+            for text in [file([121] + Array(1...120)), file([1, 9, 2])] {
+                #expect(await it.failure(of: text, with: .init(hasGrown: true))?.code == "similar-load")
+            }
+            #expect(try await it.balance() == 7_260)
             #expect(try await it.load(file([1, 2, 4])) == [3, 0, 0])
         }
     }

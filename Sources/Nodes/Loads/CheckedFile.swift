@@ -39,6 +39,7 @@ struct CheckedFile: Sendable {
     /// If keys are made, element `n` has the sums of the first `n` lines.
     let runningSums: [LineSums]
 
+    static let openingLines = 100
     /// Files that share so many different commands do not do so by chance.
     static let evidenceMin = 3
     /// At most so many lines are in memory, and in doubt after a crash.
@@ -95,7 +96,7 @@ struct CheckedFile: Sendable {
                     series: target.series, columns: target.keyColumns(in: reader.allColumns),
                     plainID: tally.plainHashes.id)
             } else {
-                .lines(firstUnused: hexadecimal(tally.firstUnused))
+                .lines(hundred: tally.opening.map(hexadecimal), firstUnused: hexadecimal(tally.firstUnused))
             }
         content = LoadRecord.Content(
             lines: tally.count, head: hexadecimal(tally.head), opening: opening.text,
@@ -162,6 +163,11 @@ struct LineHashes: Sendable {
         order = Checksum.xxh64(meaning, seed: order ^ seed)
         unused &+= parsed.unused
     }
+
+    /// Those of the lines after the first ones. Their `order` cannot be computed, and is 0.
+    func dropping(_ first: LineHashes) -> LineHashes {
+        LineHashes(sum: (sum.0 &- first.sum.0, sum.1 &- first.sum.1), unused: unused &- first.unused)
+    }
 }
 
 /// Gives the lines their keys, and counts and hashes them.
@@ -175,6 +181,7 @@ private struct Tally {
     private(set) var runningSums = [LineSums()]
     private(set) var head: UInt64 = 0
     private(set) var firstUnused: UInt64 = 0
+    private(set) var opening: UInt64?
     /// Of the first field that is an integer.
     private(set) var sum: (name: String, value: Int128)?
     private(set) var dates = DateSpelling()
@@ -221,6 +228,7 @@ private struct Tally {
             let marks = parsed.cells.filter { $0.column.role == .note }.flatMap(\.text)
             firstUnused = marks.isEmpty ? hashes.unused : Checksum.xxh64(marks, seed: seed)
         }
+        if count == CheckedFile.openingLines { opening = hashes.order }
         if let amount = parsed.amount, amount.name == sum?.name ?? amount.name {
             sum = (amount.name, (sum?.value ?? 0) + amount.value)
         }

@@ -2,10 +2,9 @@ import HoldfastNode
 import HoldfastOperationSupport
 import HoldfastPrimitives
 
-/// Finds the load that a file continues, and stops a file whose lines would count again.
+/// Finds the load that a file continues, and stops a file that may be a changed copy of an earlier one.
 ///
-/// Only keys or `--grown` leave lines out. Every check is exact: the file has the commands of an earlier load, begins
-/// with them, or has its name.
+/// Only keys or `--grown` leave lines out. Records have nothing but hashes, so a resemblance can only stop a load.
 struct EarlierLoads {
     private let file: CheckedFile
     private let table: LoadTable
@@ -26,46 +25,59 @@ struct EarlierLoads {
         try await refuseOtherKeys()
         var shorter: LoadTable.Load?
         var changed: LoadRecord?
+        var edited: LoadRecord?
+        var withSameFirstLine: LoadRecord?
         for load in loads.sorted(by: { $0.record.lines < $1.record.lines }) {
             guard let content = load.record.plan?.content else { continue }
-            guard (1..<file.content.lines).contains(content.lines) else { continue }
-            let start = try lines.line(at: content.lines - 1).hashes
-            guard hexadecimal(start.order) == content.order else { continue }
-            if file.mayBeEqual(hexadecimal(start.unused), content.unused) {
-                shorter = load
-            } else {
-                changed = load.record
+            let isShorter = (1..<file.content.lines).contains(content.lines)
+            let start = isShorter ? try lines.line(at: content.lines - 1).hashes : nil
+            if let start, hexadecimal(start.order) == content.order {
+                if file.mayBeEqual(hexadecimal(start.unused), content.unused) {
+                    shorter = load
+                } else {
+                    changed = load.record
+                }
+            } else if case .lines(let hundred, let first) = load.record.opening,
+                case .lines(let ownHundred, let ownFirst) = Opening(file.content.opening)
+            {
+                if hundred != nil, hundred == ownHundred { edited = load.record }
+                if first == ownFirst || options.ignoresUnused { withSameFirstLine = load.record }
             }
         }
         guard !file.isKeyed else { return shorter }
         if let id = file.idWithSubtotals, case let record = try await table.record(id), record.plan != nil {
             throw file.similar("was loaded at \(record.time), together with its subtotals")
         }
+        if options.hasGrown, shorter == nil { edited = edited ?? withSameFirstLine }
         if file.isCorrection, shorter == nil { try await refuseSecondCorrection() }
-        // Equal unused values, such as times, show which file this is, whatever other loads have its commands.
-        let isIdentified = ![shorter?.record.plan?.content.unused ?? noValues, file.content.unused].contains(noValues)
-        if let changed, changed.lines > shorter?.record.lines ?? 0, !isIdentified,
-            options.hasGrown || changed.lines >= file.linesForEvidence ?? .max
-        {
-            throw file.similar(
-                "begins with the \(counted(changed.lines, "command")) of a load at \(changed.time), but differs there "
-                    + "in unused columns. If it is that file, --grown --ignore-unused sends only the rest")
+        let successor = shorter.flatMap { shorter in loads.first { $0.record.plan?.previous == shorter.id } }
+        // Equal unused values, such as times, show which file this is, whatever other files it resembles.
+        let unused = [shorter?.record.plan?.content.unused ?? noValues, file.content.unused]
+        if unused.contains(noValues) || options.ignoresUnused || successor != nil {
+            if let changed, changed.lines > shorter?.record.lines ?? 0,
+                options.hasGrown || changed.lines >= file.linesForEvidence ?? .max
+            {
+                throw file.similar(
+                    "begins with the \(counted(changed.lines, "command")) of a load at \(changed.time), but differs there "
+                        + "in unused columns. If it is that file, --grown --ignore-unused sends only the rest")
+            }
+            if let other = edited ?? successor?.record {
+                throw file.similar(
+                    "begins like a file that was loaded at \(other.time), but differs later. If it was edited or cut, "
+                        + "load only the lines that are new")
+            }
         }
-        guard let shorter else {
-            guard !file.isCorrection, let time = try await table.claimName(of: file) else { return nil }
-            throw file.similar(
-                "has the name of a file that was loaded at \(time), but does not begin with its lines, so all of them "
-                    + "would count. If it was edited, load only the difference, under another name")
-        }
-        if let successor = loads.first(where: { $0.record.plan?.previous == shorter.id }) {
-            throw file.similar(
-                "begins like a file that was loaded at \(successor.record.time), but differs later. If it was edited or "
-                    + "cut, load only the lines that are new")
-        }
-        guard options.hasGrown else {
+        if let shorter, !options.hasGrown {
             throw file.similar(
                 "begins with the \(counted(shorter.record.lines, "line")) of a load at \(shorter.record.time). If the "
                     + "file has grown, add --grown to send only the rest")
+        }
+        if shorter == nil, options.hasGrown { try await refuseRearranged() }
+        // This comes last, because it records the name.
+        if shorter == nil, !file.isCorrection, let time = try await table.claimName(of: file) {
+            throw file.similar(
+                "has the name of a file that was loaded at \(time), but does not begin with its lines, so all of them "
+                    + "would count. If it was edited, load only the difference, under another name")
         }
         return shorter
     }
@@ -105,6 +117,30 @@ struct EarlierLoads {
             throw file.similar(
                 "has the refused lines that were loaded with other values at \(load.record.time), of which "
                     + "\(grouped(counting)) would count again. Keep only the lines that were refused then")
+        }
+    }
+
+    /// Finds an earlier load whose lines are this file's first or last ones, in any order.
+    private mutating func refuseRearranged() async throws {
+        let count = file.content.lines
+        guard count > CheckedFile.evidenceMin else { return }
+        let loads = Dictionary(
+            grouping: try await table.loads(ofLines: CheckedFile.evidenceMin..<count), by: \.record.lines)
+        guard !loads.isEmpty else { return }
+        let whole = try lines.line(at: count - 1).hashes
+        for length in Set(loads.keys.flatMap { [$0, count - $0] }).sorted() {
+            let start = try lines.line(at: length - 1).hashes
+            for (part, size) in [(start, length), (whole.dropping(start), count - length)] {
+                // One in the same order has just begun, and the next plan continues it.
+                guard let load = loads[size]?.first(where: { $0.id == part.id }),
+                    load.record.plan?.content.order != hexadecimal(part.order),
+                    load.record.plan?.content.unused == hexadecimal(part.unused)
+                else { continue }
+                throw file.similar(
+                    "has the \(counted(size, "line")) of a load at \(load.record.time), but in another order or after "
+                        + "newer ones. --grown only finds lines that were added at the end: load only those that are new"
+                )
+            }
         }
     }
 }

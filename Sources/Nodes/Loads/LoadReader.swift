@@ -280,12 +280,15 @@ struct LoadReader {
 
     // MARK: Rows
 
+    /// A file of refused lines has quotes even if its source had none.
+    private var hasQuotes: Bool { target.options.hasQuotes || hasMarks }
+
     /// Nil if it is no command.
     private mutating func read(row line: [UInt8], of csv: CSV) throws -> ParsedLine? {
         let number = lines.number
         var texts = [line]
         // A line to skip may be cut off within quotes, but its quote must not hide further lines.
-        let result = Result { try target.options.hasQuotes ? quotedRow(&texts, of: csv) : csv.plainCells(of: line) }
+        let result = Result { try hasQuotes ? quotedRow(&texts, of: csv) : csv.plainCells(of: line) }
         if case .failure(let error) = result, texts.count > 1 || !(error is FileFlaw) { throw error }
         let hasLineEnd = lines.hasLineEnd
         let isLast = try isLast()

@@ -167,7 +167,12 @@ struct Loader {
         }
         let setbacks = try await table.setbacks(of: id)
         let doneBefore = record.done
-        if isWanted { try show(earlier: setbacks.filter { $0.key < doneBefore }.compactMap(\.value.last)) }
+        if isWanted {
+            let earlier = setbacks.filter { $0.key < doneBefore }.compactMap(\.value.last)
+            report.undelivered += earlier.flatMap(\.undelivered).count
+            // Their positions would name other lines in a file with another order.
+            if id != file.id || plan.content.order == file.content.order { try show(earlier: earlier) }
+        }
         func end(after done: Int) -> Int { min(done + plan.step, plan.content.lines) }
         while record.isUnfinished, !isStopping() || record.hasStepUnderWay {
             progress(record.done)
@@ -249,7 +254,6 @@ struct Loader {
     /// Reports what earlier runs have found. The reasons are not stored, as they may name entities.
     private mutating func show(earlier steps: [LoadTable.Setbacks]) throws {
         let undelivered = steps.flatMap(\.undelivered).sorted()
-        report.undelivered += undelivered.count
         for index in undelivered.prefix(Self.refusalsShownMax) {
             let reason = "it took effect in an earlier run, but a change of its `also` was refused or dropped"
             show(reason, of: try lines.line(at: index).line, as: .undelivered)
