@@ -29,6 +29,11 @@ import Testing
             }
             return try await counter.ask(Counter.Balance())
         },
+        .post("/lenient") { request in
+            let counter = request.entities(Counter.self)["f"].matchingKeyOnly()
+            for amount in try request.body(as: [Int64].self) { try await counter.send(Counter.Increment(by: amount)) }
+            return Done()
+        },
         .post("/together") { request in
             let counter = request.entities(Counter.self)["d"]
             await withTaskGroup(of: Void.self) { group in
@@ -66,6 +71,9 @@ import Testing
             for body in ["[1]", "[10, 1]", "[100]"] {
                 #expect(try await Self.post("/each", key: "k", body: body, at: address) == "1")
             }
+            // A retry that skips a step must not take that step's reply for the next one's.
+            _ = try await Self.post("/lenient", key: "k", body: "[1]", at: address)
+            #expect(try await Self.post("/lenient", key: "k", body: "[5]", at: address).contains("request-id-conflict"))
             for _ in 1...2 { #expect(try await Self.post("/together", key: "k", at: address) == "210") }
         }
     }

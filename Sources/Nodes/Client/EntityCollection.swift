@@ -166,7 +166,8 @@ public struct EntityReference<E: Entity>: Sendable {
         }
         var command = command
         command.request = .key(Array(key.utf8))
-        let response = await channel.send(command, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
+        // A derived key names only a position, at which a retry may have another step. So its command must match too.
+        let response = await channel.send(command, timeout: timeout)
         await keys?.end(series, failure: response.failure)
         // A generated key cannot have been used before this call.
         return (keys == nil ? response.replayed(false) : response, key)

@@ -15,7 +15,8 @@ extension EntityReference {
     /// other fields, which would fail with `request-id-conflict` at every attempt. With this reference, it gets the
     /// reply or refusal of the command that first used the key, and nothing else happens.
     ///
-    /// Holdfast then cannot detect a key that you reuse by mistake, so give each command to an entity its own key.
+    /// Holdfast then cannot detect a key that you reuse by mistake, so give each command to an entity its own key. It
+    /// has no effect on a command without a `requestID`.
     ///
     /// If the first command's reply or refusal has another type, the call fails with `.unreadableReply`. The step has
     /// then been taken or refused, so a handler that needs neither result can catch that error and return.

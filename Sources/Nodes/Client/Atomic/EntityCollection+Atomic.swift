@@ -85,7 +85,8 @@ extension EntityCollection {
         }
         var command = request.command(key: .key(Array(key.utf8)))
         command.isCancellable = isCancellable
-        let outcome = await channel.send(request, as: command, matchesKeyOnly: matchesKeyOnly, timeout: timeout)
+        let outcome = await channel.send(
+            request, as: command, matchesKeyOnly: matchesKeyOnly && requestID != nil, timeout: timeout)
         if let keys {
             let failure: RequestFailure? = if case .failed(let failure) = outcome { failure } else { nil }
             await keys.end(.atomic(request), failure: failure)
