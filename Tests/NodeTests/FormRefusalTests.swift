@@ -120,6 +120,13 @@ import Testing
 
         struct Varying: Sample { var token = UUID(), since = Date(), tags: Set = ["a", "b", "c"] }
         #expect(KindForm(Kind<Varying, Int, One>.self).meanings?.initial == ["state.own.tags": #"["a","b","c"]"#])
+
+        // One program has these at two starts.
+        struct Monday: Sample { var at = 1_799_529_219, ms = 1_799_529_219_001, day = "2027-01-11" }
+        struct Tuesday: Sample { var at = 1_799_615_619, ms = 1_799_615_619_001, day = "2027-01-12" }
+        #expect(refusal(state: Monday.self, Tuesday.self, One.self) == nil)
+        struct Quota: Sample { var gold = 2_000_000_000 }
+        expect(refusal(state: Quota.self, Rich.self, One.self), says: "from 2000000000 to 200")
     }
 
     @Test func `another case as the initial value is refused, but another name for it is not`() {
@@ -185,7 +192,12 @@ import Testing
         var recorded = KindForm(Kind<Empty, Stored, One>.self)
         #expect(own.version == 2 && own.refusal(after: recorded, upcasts: [], isVersionNewlyRead: true) == nil)
         recorded.meanings = nil
-        expect(own.refusal(after: recorded, upcasts: [], isVersionNewlyRead: true), says: "Declare `version = 1`")
+        expect(own.refusal(after: recorded, upcasts: [], isVersionNewlyRead: true), says: "declare `version = 1`")
+        struct Noted: Sample { var note: String? }
+        let changed = KindForm(Kind<Noted, Stored, Two>.self)
+        #expect(changed.refusal(after: recorded, upcasts: [], isVersionNewlyRead: true) == nil)
+        let upcasts: Upcasts = [.change("earned", in: 2) { _ in }]
+        expect(changed.refusal(after: recorded, upcasts: upcasts, isVersionNewlyRead: true), says: "`version: UInt32`")
         #expect(own.refusal(after: recorded, upcasts: []) == nil)
     }
 

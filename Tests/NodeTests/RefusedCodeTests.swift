@@ -162,7 +162,7 @@ import Testing
             func apply(_: Bonus) {}
         }
         node = try await start(0, Ignored.self)
-        try await waitForProblems(1, at: node, saying: "Declare `version = 1`")
+        try await waitForProblems(1, at: node, saying: "declare `version = 1`")
         await node.stop()
 
         node = try await start(0, First.self)

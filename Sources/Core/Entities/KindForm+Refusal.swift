@@ -4,10 +4,10 @@ extension KindForm {
     /// - Parameter isVersionNewlyRead: the program's `version` has a type that release 0.11 ignored.
     package func refusal(after old: KindForm, upcasts: Upcasts, isVersionNewlyRead: Bool = false) -> String? {
         let isRaised = version > old.version
-        if isRaised, isVersionNewlyRead, old.meanings == nil, members == old.members {
-            return "release 0.11 ignored a `version` of this type, and stored this program's events as version "
-                + "\(old.version). Declare `version = \(old.version)`, as `holdfast kinds` shows it, and remove the "
-                + "upcasts that were ignored"
+        if isRaised, isVersionNewlyRead, old.meanings == nil, members == old.members || !upcasts.valueChanges.isEmpty {
+            return "release 0.11 ignored a `version` of this type, and stored the events as version \(old.version). If "
+                + "it ran this version, declare `version = \(old.version)`, and remove the upcasts that were ignored. "
+                + "If you have raised it since, write `version: UInt32`"
         }
         if let loss = unreadEvents(of: old, through: upcasts) {
             let raise = isRaised ? "" : "raise `version`, and "

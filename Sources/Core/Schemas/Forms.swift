@@ -74,7 +74,8 @@ private struct Members {
             guard path == "state" || (types[path] == "object" && below[path + ".*"] == nil) else {
                 let hasTime = ([types[path] ?? ""] + below.values).contains { $0.hasSuffix("date-time") }
                 guard !hasTime || value.isNull || value == [] || value == [:] else { return }
-                values[path] = KindForm.Meanings.initial(json: value.serialized())
+                let json = value.serialized()
+                if !Self.looksLikeTime(json) { values[path] = KindForm.Meanings.initial(json: json) }
                 return
             }
             for name in below.keys.map({ $0.dropFirst(path.count + 1) }) where !name.contains(".") {
@@ -83,5 +84,10 @@ private struct Members {
         }
         add(json, at: "state")
         return values
+    }
+
+    /// Whether it has a date, or a Unix time of these decades in any unit. A round number is taken for an amount.
+    private static func looksLikeTime(_ json: [UInt8]) -> Bool {
+        String(decoding: json, as: UTF8.self).contains(#/20\d\d-\d\d|(?:^|\D)(?:1[7-9]|2\d)\d{3}(?!00000)\d{5}/#)
     }
 }
