@@ -74,6 +74,16 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        (#""by":1"#, true), (#""note":"a, b","by":1"#, true), (#""by":1,"max":5"#, false),
+        (#""by":1,"note":"a","per":"day""#, false),
+    ])
+    func `additions share a round of a batch unless they have a limit or a window`(fields: String, shares: Bool) throws
+    {
+        let item = try BatchItem(Array(#"{"kind":"c","id":"a","command":"add","payload":{\#(fields)}}"#.utf8))
+        #expect(item.isPlainAddition == shares)
+    }
+
     @Test func `a batch that is read in one pass has the requests that are read one by one`() throws {
         func text(_ item: Result<BatchItem, GatewayError>) -> String {
             "\(item.mapError { Message(text: $0.message) })"

@@ -18,9 +18,13 @@ struct BatchItem {
 
     var isLookup: Bool { !isCommand && key != nil }
 
-    /// Whether it is an `add` with one field, and so without a limit, a window or a condition.
-    var hasOnlyAmount: Bool {
-        (name == "increment" || name == "add") && revision == nil && !payload.contains(UInt8(ascii: ","))
+    /// Whether it is an `add` of an amount, perhaps with a note, and so without a limit, a window or a condition.
+    var isPlainAddition: Bool {
+        guard name == "increment" || name == "add", revision == nil else { return false }
+        guard payload.contains(UInt8(ascii: ",")) else { return true }
+        return
+            (try? JSON.read(payload, isWhole: true) { (try $0.member("by").int64(), try $0.member("note").string()) })
+            != nil
     }
 
     /// Refuses unknown members: a misspelt key or revision must not be ignored.

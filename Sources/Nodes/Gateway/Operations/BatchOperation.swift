@@ -212,7 +212,7 @@ struct Batch {
     private func rounds(of admitted: [Admitted]) -> [Int]? {
         let effects = admitted.indices.map { position -> BatchOrder.Effect in
             guard admitted[position].item.isCommand else { return .read }
-            return admitted[position].isBuiltIn && admitted[position].item.hasOnlyAmount ? .increment : .other
+            return admitted[position].isBuiltIn && admitted[position].item.isPlainAddition ? .increment : .other
         }
         return BatchOrder.rounds(of: effects) { admitted[$0].item.subject }
     }

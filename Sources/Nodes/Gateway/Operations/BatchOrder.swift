@@ -9,7 +9,7 @@ internal import HoldfastProtocol
 enum BatchOrder {
     enum Effect {
         case read
-        /// A built-in kind's `add` that has only an amount.
+        /// A built-in kind's `add` that has only an amount and a note.
         case increment
         case other
     }
