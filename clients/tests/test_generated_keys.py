@@ -85,7 +85,8 @@ def test_an_old_prepared_command_is_sent_unless_a_copy_may_have_been(url: str, m
         [again] = own.batch([waiting])
         assert isinstance(again, Receipt) and again.replayed
         assert [own.atomic([together])[0].replayed for _ in range(2)] == [False, True]
-        assert counter.balance() == 2
+        own.atomic([together, own.counter("other:@python").prepare.add({"by": 1})])
+        assert counter.balance() == 3
 
 
 def test_an_old_prepared_command_is_sent_once_in_javascript(url: str) -> None:

@@ -45,7 +45,8 @@ export async function performAtomic<Result>(
   if (command && !command.hasOwnKey) {
     // The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
     const commands = requests.flatMap((each) => each._command ?? []);
-    const isHandedOver = commands.some((each) => each.isHandedOver);
+    // With a command that was never sent, the request is a new one.
+    const isHandedOver = commands.every((each) => each.isHandedOver);
     command = { ...command, key: combinedKey(requests.flatMap((each) => each.key ?? [])), isHandedOver };
     for (const each of commands) each.isHandedOver = true;
   }

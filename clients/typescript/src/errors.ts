@@ -120,7 +120,7 @@ export class OutcomeUnknown extends HoldfastError {
 
 /**
  * The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages. This is
- * final: nothing is refunded, and a retry under the same key throws it again.
+ * final: nothing is refunded. A retry under the same key throws it again, except that of a `reserve` block.
  */
 export class Undelivered extends HoldfastError {
   constructor(

@@ -119,7 +119,7 @@ class OutcomeUnknown(HoldfastError):
 class Undelivered(HoldfastError):
     """The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages.
 
-    This is final: nothing is refunded, and a retry under the same key raises it again.
+    This is final: nothing is refunded. A retry under the same key raises it again, except that of a `reserve` block.
     """
 
     receipt: Any = None
@@ -1793,7 +1793,8 @@ class _AtomicRequest(Generic[_Result]):
         sent_key = _combined_key([each.key for each in commands if each.key]) if key is None else key
         self.command = _new_command(kind, id, sent_key) if commands else None
         if self.command and key is None:
-            self.command.is_handed_over = any(each.is_handed_over for each in commands)
+            # With a command that was never sent, the request is a new one.
+            self.command.is_handed_over = all(each.is_handed_over for each in commands)
             for each in commands:
                 each.is_handed_over = True
 

@@ -144,7 +144,7 @@ export class OutcomeUnknown extends HoldfastError {
 
 /**
  * The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages. This is
- * final: nothing is refunded, and a retry under the same key throws it again.
+ * final: nothing is refunded. A retry under the same key throws it again, except that of a `reserve` block.
  */
 export class Undelivered extends HoldfastError {
   constructor(
@@ -1960,7 +1960,8 @@ async function performAtomic<Result>(
   if (command && !command.hasOwnKey) {
     // The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
     const commands = requests.flatMap((each) => each._command ?? []);
-    const isHandedOver = commands.some((each) => each.isHandedOver);
+    // With a command that was never sent, the request is a new one.
+    const isHandedOver = commands.every((each) => each.isHandedOver);
     command = { ...command, key: combinedKey(requests.flatMap((each) => each.key ?? [])), isHandedOver };
     for (const each of commands) each.isHandedOver = true;
   }

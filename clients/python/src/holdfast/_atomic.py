@@ -42,7 +42,8 @@ class _AtomicRequest(Generic[_Result]):
         sent_key = _combined_key([each.key for each in commands if each.key]) if key is None else key
         self.command = _new_command(kind, id, sent_key) if commands else None
         if self.command and key is None:
-            self.command.is_handed_over = any(each.is_handed_over for each in commands)
+            # With a command that was never sent, the request is a new one.
+            self.command.is_handed_over = all(each.is_handed_over for each in commands)
             for each in commands:
                 each.is_handed_over = True
 

@@ -68,7 +68,7 @@ class OutcomeUnknown(HoldfastError):
 class Undelivered(HoldfastError):
     """The command took effect, and has its `receipt`. But a receiver has refused one of its transfers or messages.
 
-    This is final: nothing is refunded, and a retry under the same key raises it again.
+    This is final: nothing is refunded. A retry under the same key raises it again, except that of a `reserve` block.
     """
 
     receipt: Any = None
