@@ -174,7 +174,7 @@ import Testing
     }
 
     @Test(arguments: [
-        "[]", "{", #"{"data": {"a": "b"}}"#, #"{"data": null}"#, #"{"log-level": "loud"}"#,
+        "", "[]", "{", #"{"data": {"a": "b"}}"#, #"{"data": null}"#, #"{"log-level": "loud"}"#,
         #"{"data": "a", "data": "b"}"#,
         #"{"shards": "three"}"#, #"{"shards": 1.5}"#, #"{"seeds": [[1]]}"#, #"{"insecure": "yes"}"#,
         #"{"kinds": [{}]}"#, #"{"data": ["a"]}"#,

@@ -21,8 +21,9 @@ struct ConfigurationFile {
         }
         let root: Yams.Node?
         do { root = try Yams.compose(yaml: text) } catch { throw unusable("\(error)") }
-        guard let root else { return [:] }
-        guard let mapping = root.mapping else { throw unusable("it must be a mapping of settings") }
+        // YAML may have only comments, but empty JSON is a file that was cut off.
+        if root == nil, !path.hasSuffix(".json") { return [:] }
+        guard let mapping = root?.mapping else { throw unusable("it must be a mapping of settings") }
         let known = Setting.all.map(\.key)
         var values: [String: any Sendable] = [:]
         for pair in mapping {
