@@ -35,7 +35,7 @@ import Testing
         run.add(keys[0], .lost)
         run.add(keys[1])
         #expect(run.doubled.isEmpty && !run.isUnverified)
-        #expect(run.report().likelyCause?.observation == "The journals show no doubled command.")
+        #expect(run.report().likelyCause?.observation == "The journals prove no cause.")
         #expect(
             run.stories == [
                 "1 command committed without a response during `workload`. A like command then committed with another key."

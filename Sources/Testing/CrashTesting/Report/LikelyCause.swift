@@ -36,7 +36,7 @@ struct LikelyCause: Encodable, Sendable {
             advice =
                 "If they were one call, send its ID as the key, with nothing generated. If not, see the roles."
         } else {
-            observation = "The journals show no doubled command."
+            observation = "The journals prove no cause."
             advice = "See what each role did after its faults."
         }
     }
