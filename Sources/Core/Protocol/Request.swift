@@ -138,15 +138,15 @@ extension Response {
     }
 
     /// The same with another `expiresIn`.
-    package func expiring(in seconds: UInt32) -> Response {
-        switch self {
+    package consuming func expiring(in seconds: UInt32) -> Response {
+        switch consume self {
         case .committed(var committed):
             committed.marks.expiresIn = seconds
             return .committed(committed)
         case .answered(var answered):
             answered.marks.expiresIn = seconds
             return .answered(answered)
-        case .refused, .failed, .document: return self
+        case let other: return other
         }
     }
 

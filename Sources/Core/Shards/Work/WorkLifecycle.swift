@@ -341,8 +341,11 @@ extension ShardMachine {
     mutating func noteApplied(_ actions: [Action], of entity: [UInt8]) {
         for action in actions {
             if case .erase = action { proposedErasures[entity] = nil }
-            guard let key = TimerKey(action, of: entity), let count = changingTimers[key] else { continue }
-            changingTimers[key] = count > 1 ? count - 1 : nil
+            // Most timers have one change under way, so this hashes the key only once.
+            guard let key = TimerKey(action, of: entity), let count = changingTimers.removeValue(forKey: key) else {
+                continue
+            }
+            if count > 1 { changingTimers[key] = count - 1 }
         }
     }
 
