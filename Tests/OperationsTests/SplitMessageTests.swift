@@ -328,6 +328,19 @@ import Testing
         await node.stop()
     }
 
+    @Test func `a kind that was removed prevents no erasure, and is named`() async throws {
+        await (try await start("one")).0.stop()
+        var configuration = NodeConfiguration(dataDirectory: "\(folder)/one")
+        configuration.listenAddress = "127.0.0.1:0"
+        let node = try await Node.start(configuration, kinds: [Counter.self])
+        let counter = try await node.entities(Counter.self)["a"]
+        try await counter.send(Counter.Add(by: 1))
+        let questions = try await node.questions(about: Counter.kind, timeout: hangLimit)
+        #expect(try await questions.awaitMessages(to: "a").note?.hasPrefix("no node runs ledger") == true)
+        #expect(try await counter.erase().revision == 2)
+        await node.stop()
+    }
+
     @Test(arguments: [false, true])
     func `an erasure is refused for a message that does not arrive, and for a silent shard`(isSilent: Bool) async throws
     {

@@ -57,10 +57,11 @@ extension KindQuestions {
         let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
         var incoming = IncomingMessages()
         var kinds = map.kinds.filter { kind in !SystemKinds.all.contains { $0.kind == kind.name } }
-        if map.owners.contains(0) {
-            let status: ClusterStatus = try await ask(.cluster(.status)).decoded()
+        // Without a coordinator, every kind is asked.
+        if let status: ClusterStatus = try? await ask(.cluster(.status)).decoded() {
+            let members = status.members.filter { $0.status != .down && $0.status != .removed }
             incoming.unserved = kinds.map(\.name).filter { kind in
-                status.members.allSatisfy { $0.status != .up || status.isLacking(kind, on: $0.node) }
+                members.allSatisfy { status.isLacking(kind, on: $0.node) }
             }
             kinds.removeAll { incoming.unserved.contains($0.name) }
         }
