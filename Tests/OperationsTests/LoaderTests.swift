@@ -696,19 +696,6 @@ extension FileLoad.Options {
         }
     }
 
-    @Test func `fractions of seconds may vary in length, but not all change`() async throws {
-        try await run { (it) async throws in
-            try await it.rememberKeys(seconds: 86_400)
-            let options = FileLoad.Options.with { $0.keyColumns = ["at"] }
-            func export(_ fractions: String...) -> String {
-                "at,id,by\n" + fractions.map { "2026-03-01 12:00:00.\($0)+00,a,1\n" }.joined()
-            }
-            try await it.load(export("123456"), with: options)
-            #expect(try await it.load(export("123456", "12345"), with: options) == [1, 1, 0])
-            #expect(await it.failure(of: export("123"), with: options)?.code == "similar-load")
-        }
-    }
-
     @Test func `an export that was saved again or edited is refused if its keys have changed`() async throws {
         try await run { (it) async throws in
             try await it.rememberKeys(seconds: 86_400)

@@ -51,8 +51,6 @@ package struct LoadComparison: Sendable {
         file.dates.columns.sorted { $0.key < $1.key }.compactMap { name, column in
             for (aspect, phrases) in column.aspects.sorted(by: { $0.key < $1.key }) {
                 let known = Set(earlier.flatMap { $0.value[name]?.aspects[aspect] ?? [] })
-                // PostgreSQL omits the zeros at the end of each fraction.
-                guard aspect != "fraction" || phrases.isDisjoint(with: known) else { continue }
                 guard let old = known.min(), let new = phrases.subtracting(known).min() else { continue }
                 return "\(file.name) has the values of “\(Printable.text(name))” \(new), but earlier loads had them "
                     + "\(old). Keys are made from that column, so the rows that these files share would count twice. If "
