@@ -26,6 +26,7 @@ enum BuiltInKinds {
             }
             schema.commands[position].body = replacing(fields, in: command.body).closed
         }
+        for (position, query) in schema.queries.enumerated() { schema.queries[position].body = query.body.closed }
         return schema
     }
 
