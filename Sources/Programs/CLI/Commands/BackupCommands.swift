@@ -115,12 +115,13 @@ struct JournalBackup: ParsableCommand {
         let total = try reader.rowCountMax()
         // Keeps a link, and creates the file that it points to.
         let target = try DurableFile.resolved(to)
-        let draft = target + "." + DraftName.make(for: "backup")
-        let drafts = ["", "-journal", "-wal", "-shm", JournalReader.workFolderSuffix].map { draft + $0 }
-        drafts.forEach(Drafts.add)
-        defer { drafts.forEach(Drafts.remove) }
+        // Once a signal has deleted this folder, SQLite cannot create another file in it.
+        let folder = target + "." + DraftName.make(for: "backup")
+        Drafts.add(folder)
+        defer { Drafts.deleteAll() }
+        guard mkdir(folder, 0o700) == 0 else { throw DurableFile.failed(to, at: folder, errno) }
         let found = try reader.backup(
-            to: target, draft: draft,
+            to: target, draft: folder + "/journal.db",
             progress: { copied, pages in copying.show(Int64(copied) << 12, of: Int64(pages) << 12) },
             copied: {
                 copying.end()
