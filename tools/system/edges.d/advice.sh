@@ -53,14 +53,13 @@ follow() {
 }
 
 case_a_node_without_ledgers_names_the_setting() {
-    member 1 --http "127.0.0.1:${http:=$(free_port)}"
+    member 1 --kinds counter --http "127.0.0.1:${http:=$(free_port)}"
     expect 0 "--kinds counter,ledger" curl --silent --json '{"by":1}' "http://127.0.0.1:$http/v1/entities/ledger/mine/add"
 }
 
 case_a_kind_that_too_few_nodes_run() {
     member 1 --kinds counter,ledger --http "127.0.0.1:${http:=$(free_port)}"
-    member 2
-    member 3
+    for n in 2 3; do member $n --kinds counter; done
     expect 0 "3 members" holdfast cluster wait 3 --settled
     holdfast ledger add credit --by 1000
     expect 1 "only 1 node can serve it: it does not run on nodes 2 and 3" holdfast doctor
@@ -78,7 +77,7 @@ case_a_kind_that_too_few_nodes_run() {
 
     # The copies stay where the setting is lost later, but cannot serve.
     member 1 --kinds counter,ledger
-    member 3
+    member 3 --kinds counter
     eventually advice too-few-copies
     expect 0 "only 2 nodes can serve it: it does not run on node 3" holdfast cluster status
 }
@@ -104,7 +103,7 @@ case_a_lost_node_and_a_lost_majority() {
 
 case_messages_to_a_kind_that_does_not_answer() {
     member 1 --kinds counter,ledger
-    for n in 2 3; do member $n; done
+    for n in 2 3; do member $n --kinds counter; done
     holdfast cluster wait 3 --settled
     for n in 2 3; do end_member KILL $n; done
     holdfast entity send ledger credit add '{"by": -1, "also": [{"kind": "counter", "id": "usage", "by": 1}]}'
@@ -133,7 +132,7 @@ case_a_restored_cluster_with_ledgers_and_a_consumer() {
     end_member TERM 1
 
     mv "new data" data
-    start_node data
+    start_node data --kinds counter
     follow kind-unserved
     grep -q '^ledger .* all none' said
 }

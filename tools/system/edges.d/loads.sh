@@ -22,6 +22,6 @@ case_a_load_in_another_unit_stops_until_it_is_confirmed() {
 case_a_pipe_with_grown_must_continue_the_earlier_one() {
     start_node data
     printf 'id,by\nann,1\nann,2\n' | holdfast counter load - --grown
-    expect 65 "does not begin with its lines" sh -c "printf 'id,by\\nann,1\\nann,3\\n' | holdfast counter load - --grown"
+    expect 65 "does not begin with its lines" sh -c "printf 'id,by\\nann,4\\nann,3\\n' | holdfast counter load - --grown"
     [ "$(holdfast counter get ann)" = 3 ]
 }
