@@ -32,7 +32,15 @@ extension EndToEnd {
         @Test func `an existing cluster gets ledgers only once every member runs them`() async throws {
             try await Stage.run { stage in
                 let first = try await stage.startOne(arguments: ["--kinds", "counter", "--shards", "1"])
-                let second = try await stage.start(stage.launch("node2", seeds: [first.address]))
+                var joiner = try stage.launch("node2", seeds: [first.address])
+                let port = try FreePorts.pick(1)[0]
+                joiner.httpPort = port
+                let second = try await stage.start(joiner)
+                // Otherwise a load balancer would lose every upgraded node until the cluster is finalized.
+                try await wait("readiness without ledgers") {
+                    let probe = ["--silent", "--fail", "http://127.0.0.1:\(port)/readyz"]
+                    return try await stage.run(probe, executable: "curl").exit == .code(0)
+                }
                 let refused = try await stage.run(addCredit, at: second)
                 #expect(refused.exit != .code(0) && refused.errors.contains("ledger"), "\(refused)")
                 #expect(try await !stage.run(["kinds", "list"], at: second).output.contains("ledger has tags"))

@@ -217,7 +217,7 @@ extension Engine {
         if lacksLeader || (isReady && lacksShard), !(servesEnough && hasCaughtUp) {
             obstacles.append(ProblemType.noOwner.headline(nodes: []))
         }
-        for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
+        for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && awaitsRegistration(of: kind) {
             obstacles.append("the kind \(kind) of this program is not registered in the cluster yet")
         }
         return obstacles
