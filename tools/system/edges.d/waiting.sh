@@ -7,7 +7,7 @@ begin_node() {
     shift
     HOLDFAST_CONNECT=127.0.0.1:$(free_port)
     export HOLDFAST_CONNECT
-    : >ready >log
+    truncate --size=0 ready log
     holdfast node --data "$folder" --listen "$HOLDFAST_CONNECT" "$@" >ready 2>log &
     node=$!
 }
