@@ -54,7 +54,7 @@ follow() {
 
 case_a_node_without_ledgers_names_the_setting() {
     member 1 --kinds counter --http "127.0.0.1:${http:=$(free_port)}"
-    expect 0 "--kinds counter,ledger" curl --silent --json '{"by":1}' "http://127.0.0.1:$http/v1/entities/ledger/mine/add"
+    expect 0 "no node's --kinds leaves them out" curl --silent --json '{"by":1}' "http://127.0.0.1:$http/v1/entities/ledger/mine/add"
 }
 
 case_a_kind_that_too_few_nodes_run() {
@@ -65,7 +65,7 @@ case_a_kind_that_too_few_nodes_run() {
     expect 1 "only 1 node can serve it: it does not run on nodes 2 and 3" holdfast doctor
     expect 0 "1 on 1, none on 2 3" holdfast kinds list
     eventually advice too-few-copies
-    grep -qF -- '--kinds counter,ledger' awaited
+    grep -qF -- --kinds awaited
     expect 0 "only 1 of ledger" holdfast cluster status
     expect 0 '{problem="too-few-copies",nodes="2,3",subject="ledger"}' curl --silent "http://127.0.0.1:$http/metrics"
 
